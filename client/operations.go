@@ -1939,6 +1939,12 @@ func (c *Client) GrantSupport(ctx context.Context, org string, id string, in Gra
 	return out, err
 }
 
+// HandOverDevice: hand a device over to another customer.
+func (c *Client) HandOverDevice(ctx context.Context, org string, typ string, id string, in NewHandover) (out HandoverResult, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/devices/"+url.PathEscape(typ)+"/"+url.PathEscape(id)+"/handovers", in, &out)
+	return out, err
+}
+
 // ImportApp: during an import, create an API key with the id that it had.
 func (c *Client) ImportApp(ctx context.Context, org string, in ImportedApp) (out AppWithToken, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/import/api-keys", in, &out)
@@ -1966,6 +1972,12 @@ func (c *Client) ImportEdgeRegisterMap(ctx context.Context, org string, device s
 // ImportExpiry: during an import, give a token the end that it had.
 func (c *Client) ImportExpiry(ctx context.Context, org string, in ImportedExpiry) error {
 	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/import/expiries", in, nil)
+}
+
+// ImportHandover: store a hand-over from an export, without moving the device.
+func (c *Client) ImportHandover(ctx context.Context, org string, in Handover) (out Handover, err error) {
+	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/handover-imports", in, &out)
+	return out, err
 }
 
 // ImportReadings: add past readings of a channel.
@@ -2783,6 +2795,29 @@ func (c *Client) ListGroups(ctx context.Context, org string, q ListGroupsQuery) 
 		v.Set("after", q.After)
 	}
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/groups"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
+// ListHandoversQuery chooses what ListHandovers does; what is empty is left out.
+type ListHandoversQuery struct {
+	Limit  int64  // The maximum number of results.
+	After  string // The next value of the previous page; absent for the first.
+	Device string // Only those of this device, as TYPE:ID.
+}
+
+// ListHandovers: list the hand-overs of devices.
+func (c *Client) ListHandovers(ctx context.Context, org string, q ListHandoversQuery) (out ListHandover, err error) {
+	v := url.Values{}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	if q.After != "" {
+		v.Set("after", q.After)
+	}
+	if q.Device != "" {
+		v.Set("device", q.Device)
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/handovers"+"?"+v.Encode(), nil, &out)
 	return out, err
 }
 

@@ -1981,6 +1981,27 @@ type GroupRole struct {
 	Role  string `json:"role"`
 }
 
+// Handover is as the API has it.
+type Handover struct {
+	Date   time.Time `json:"date"`
+	Device string    `json:"device"`          // As TYPE:ID.
+	From   []string  `json:"from,omitzero"`   // The groups that see it until the date.
+	Stayed []string  `json:"stayed,omitzero"` // The groups that see both periods.
+	To     string    `json:"to,omitzero"`     // The group that sees the device from the date on.
+}
+
+// HandoverResult is as the API has it.
+type HandoverResult struct {
+	Date     time.Time `json:"date"`
+	Device   string    `json:"device"`            // As TYPE:ID.
+	From     []string  `json:"from,omitzero"`     // The groups that see it until the date.
+	Notes    []string  `json:"notes,omitzero"`    // What else it does, and who still sees what.
+	Repeated bool      `json:"repeated,omitzero"` // It had been made before.
+	Stayed   []string  `json:"stayed,omitzero"`   // The groups that see both periods.
+	To       string    `json:"to,omitzero"`       // The group that sees the device from the date on.
+	Token    string    `json:"token,omitzero"`    // The device's new token. It is shown once.
+}
+
 // HistoryPart is as the API has it.
 type HistoryPart struct {
 	Bytes       int64     `json:"bytes"`        // Of MQTT and HTTP messaging, sent and received.
@@ -2541,6 +2562,12 @@ type ListEndingCertificate struct {
 type ListGroup struct {
 	Items []Group `json:"items"`         // Sorted by name or by time.
 	Next  string  `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
+// ListHandover is as the API has it.
+type ListHandover struct {
+	Items []Handover `json:"items"`         // Sorted by name or by time.
+	Next  string     `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListHistoryPart is as the API has it.
@@ -3447,6 +3474,16 @@ type NewGroup struct {
 	Description string `json:"description,omitzero"`
 	ID          string `json:"id"`             // Letters, digits, dot, underscore and hyphen.
 	Where       string `json:"where,omitzero"` // A condition. The group then has the devices that meet it, and follows their changes.
+}
+
+// NewHandover is as the API has it.
+type NewHandover struct {
+	Date           time.Time      `json:"date,omitzero"`            // From when the readings are the next customer's. Not in the future. Default: now.
+	DryRun         bool           `json:"dry_run,omitzero"`         // Say what would happen, and change nothing.
+	From           []string       `json:"from,omitzero"`            // The former customer's groups. Default: the only group that the device was put into by hand.
+	Metadata       map[string]any `json:"metadata,omitzero"`        // A merge patch for the device's metadata, for groups with conditions.
+	NewCredentials bool           `json:"new_credentials,omitzero"` // Replace its token, and end its certificates and enrolment tokens.
+	To             string         `json:"to"`                       // The next customer's group.
 }
 
 // NewIncident is as the API has it.

@@ -46,6 +46,12 @@ func (s *Service) prepare(ctx context.Context, a iam.Actor, org auth.OrgID, n *N
 		return chosen, errs.E(errs.Invalid, "this would take %d locks, and an organisation may have %d; disable the devices instead, or lock their type",
 			chosen.Count, records.MaxLocks)
 	}
+	switch n.Action.Do { // nobody waits for the changes themselves
+	case Group:
+		s.Devices.WarnOfJoining(ctx, org, n.Action.Group, chosen)
+	case Delete, Erase:
+		s.Devices.WarnOfDeletion(ctx, org, chosen)
+	}
 	return chosen, nil
 }
 

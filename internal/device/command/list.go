@@ -37,9 +37,9 @@ func (s *Service) Get(ctx context.Context, a iam.Actor, org auth.OrgID, id strin
 	if err != nil {
 		return Command{}, outage.Wrap(err)
 	}
-	err = s.mayReach(ctx, a, r.Device, rbac.CommandReceive)
+	err = s.mayReadCommand(ctx, a, r.Command, rbac.CommandReceive)
 	if isRefusal(err) && r.Sender == a.Principal.String() {
-		err = s.mayReach(ctx, a, r.Device, rbac.CommandPublish)
+		err = s.mayReadCommand(ctx, a, r.Command, rbac.CommandPublish)
 	}
 	if isRefusal(err) {
 		return Command{}, noCommand(id)
@@ -122,6 +122,9 @@ func (s *Service) Find(ctx context.Context, a iam.Actor, org auth.OrgID, f Filte
 		var names string
 		names, q.Args = reach.Names(q.Args)
 		where += ` AND (type, device) IN (` + names + `)`
+	}
+	if reach.Limited() {
+		where += ` AND created_at >= ` + reach.SinceSQL(&q, `device_command.type || ':' || device_command.device`, records.HandoverMade)
 	}
 	if right == rbac.CommandPublish {
 		where += ` AND sender = ` + q.Arg(a.Principal.String())

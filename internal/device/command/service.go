@@ -84,6 +84,7 @@ func New(c Config) *Service {
 	}
 	s := &Service{cfg: c, batch: walkBatch, queueing: background.NewSignal(), cancellation: background.NewSignal()}
 	c.Devices.AddDependent(dependent{s})
+	c.Devices.OnHandover(s.handOver)
 	s.queue = c.Downlink.NewQueue(source{s})
 	s.jobs = newJobOutbox(s)
 	return s

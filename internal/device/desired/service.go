@@ -85,6 +85,7 @@ func New(c Config) *Service {
 	s.queue = c.Downlink.NewQueue(source{s})
 	c.Downlink.OnSubscribe(s.subscribed)
 	c.Devices.AddDependent(dependent{s})
+	c.Devices.OnHandover(handOver)
 	c.Devices.AddGroupUse(devices.GroupUse{Noun: "default state",
 		Query: `SELECT '' FROM state_group_default WHERE org = $1 AND id = $2 AND body IS NOT NULL`})
 	c.Devices.Watch(dependent{s})

@@ -111,7 +111,8 @@ func (s *Service) Events(ctx context.Context, a iam.Actor, org auth.OrgID, typ, 
 		return nil, err
 	}
 	err = outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
-		if _, err := reach.Device(ctx, tx, typ, device); err != nil {
+		handedOver, err := reach.DeviceSince(ctx, tx, typ, device)
+		if err != nil {
 			return err
 		}
 		c, err := readChoice(ctx, tx, org)
@@ -121,7 +122,7 @@ func (s *Service) Events(ctx context.Context, a iam.Actor, org auth.OrgID, typ, 
 		if !c.Kept {
 			return errs.E(errs.NotFound, "the latest events of this organisation are not kept; that can be turned on")
 		}
-		since := s.Now().AddDate(0, 0, -c.Days).UnixMicro()
+		since := max(s.Now().AddDate(0, 0, -c.Days).UnixMicro(), store.MicrosOrZero(handedOver))
 		all, err = read(ctx, tx, org, typ, device, event, since)
 		return err
 	}))

@@ -65,9 +65,9 @@ func (e *LogEntry) scan(row store.Scanner) error {
 
 // Log returns what was noted about a device in the last seven days, the latest first.
 func (s *Service) Log(ctx context.Context, a iam.Actor, d Name) (all []LogEntry, err error) {
-	err = s.view(ctx, a, d, func(ctx context.Context, tx *store.Tx) (err error) {
+	err = s.viewSince(ctx, a, d, func(ctx context.Context, tx *store.Tx, since int64) (err error) {
 		const q = `SELECT ` + logColumns + ` FROM device_log WHERE org = $1 AND type = $2 AND device = $3 AND received_at > $4 ORDER BY id DESC`
-		all, err = store.List(ctx, tx, (*LogEntry).scan, q, d.Org, d.Type, d.ID, s.Now().Add(-KeepLog).UnixMicro())
+		all, err = store.List(ctx, tx, (*LogEntry).scan, q, d.Org, d.Type, d.ID, max(s.Now().Add(-KeepLog).UnixMicro(), since-1))
 		return errs.While("list log", err)
 	})
 	return all, err
@@ -79,9 +79,9 @@ func noEntry(id string) error {
 
 // LogEntry returns one entry of a device's log.
 func (s *Service) LogEntry(ctx context.Context, a iam.Actor, d Name, id string) (e LogEntry, err error) {
-	err = s.view(ctx, a, d, func(ctx context.Context, tx *store.Tx) error {
+	err = s.viewSince(ctx, a, d, func(ctx context.Context, tx *store.Tx, since int64) error {
 		const q = `SELECT ` + logColumns + ` FROM device_log WHERE org = $1 AND type = $2 AND device = $3 AND id = $4 AND received_at > $5`
-		err := e.scan(tx.QueryRowContext(ctx, q, d.Org, d.Type, d.ID, id, s.Now().Add(-KeepLog).UnixMicro()))
+		err := e.scan(tx.QueryRowContext(ctx, q, d.Org, d.Type, d.ID, id, max(s.Now().Add(-KeepLog).UnixMicro(), since-1)))
 		return store.NoRow(err, noEntry(id))
 	})
 	return e, err

@@ -77,15 +77,21 @@ func (s *Service) now() time.Time { return s.Now().UTC().Truncate(time.Microseco
 
 // view runs fn for a, who must be allowed to see the device.
 func (s *Service) view(ctx context.Context, a iam.Actor, d Name, fn func(context.Context, *store.Tx) error) error {
+	return s.viewSince(ctx, a, d, func(ctx context.Context, tx *store.Tx, _ int64) error { return fn(ctx, tx) })
+}
+
+// viewSince is view for a device's past. fn gets when the device was handed over to a, in Unix microseconds, or 0.
+func (s *Service) viewSince(ctx context.Context, a iam.Actor, d Name, fn func(ctx context.Context, tx *store.Tx, since int64) error) error {
 	ctx, reach, err := s.Devices.Reach(ctx, a, d.Org, rbac.DeviceRead, rbac.SomeDevices)
 	if err != nil {
 		return err
 	}
 	return outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
-		if _, err := reach.Device(ctx, tx, d.Type, d.ID); err != nil {
+		since, err := reach.DeviceSince(ctx, tx, d.Type, d.ID)
+		if err != nil {
 			return err
 		}
-		return fn(ctx, tx)
+		return fn(ctx, tx, store.MicrosOrZero(since))
 	}))
 }
 

@@ -348,9 +348,9 @@ func (s *Service) Progress(ctx context.Context, a iam.Actor, org auth.OrgID, id 
 
 // ProgressOf returns what has become of a request for one device.
 func (s *Service) ProgressOf(ctx context.Context, a iam.Actor, d Name, id string) (p Progress, err error) {
-	err = s.view(ctx, a, d, func(ctx context.Context, tx *store.Tx) error {
-		const q = `SELECT ` + progressColumns + ` FROM management_target WHERE org = $1 AND request = $2 AND type = $3 AND device = $4`
-		return store.NoRow(p.scan(tx.QueryRowContext(ctx, q, d.Org, id, d.Type, d.ID)), noRequest(id))
+	err = s.viewSince(ctx, a, d, func(ctx context.Context, tx *store.Tx, since int64) error {
+		const q = `SELECT ` + progressColumns + ` FROM management_target WHERE org = $1 AND request = $2 AND type = $3 AND device = $4 AND ` + requestedSince
+		return store.NoRow(p.scan(tx.QueryRowContext(ctx, q, d.Org, id, d.Type, d.ID, since)), noRequest(id))
 	})
 	return p, err
 }

@@ -52,8 +52,9 @@ func (s *Service) Of(ctx context.Context, a iam.Actor, org auth.OrgID, devices [
 	if err != nil {
 		return nil, err
 	}
-	of := make(map[records.DeviceName]State, len(devices))
+	var all []State
 	err = outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
+		all = nil
 		for some := range slices.Chunk(devices, 250) {
 			q, args := `SELECT `+stateColumns+` FROM client_state c WHERE c.org = $1 AND c.client IN (`, []any{org}
 			for i, d := range some {
@@ -68,13 +69,21 @@ func (s *Service) Of(ctx context.Context, a iam.Actor, org auth.OrgID, devices [
 			if err != nil {
 				return err
 			}
-			for _, x := range states {
-				of[records.DeviceName{Type: x.Type, ID: x.Device}] = x
-			}
+			all = append(all, states...)
 		}
 		return nil
 	}))
-	return of, err
+	if err != nil {
+		return nil, err
+	}
+	if err := s.hideFormerCustomers(ctx, org, reach, all); err != nil {
+		return nil, err
+	}
+	of := make(map[records.DeviceName]State, len(all))
+	for _, x := range all {
+		of[records.DeviceName{Type: x.Type, ID: x.Device}] = x
+	}
+	return of, nil
 }
 
 // ClientOf returns the client identifier with which a device connects.

@@ -3,6 +3,7 @@ package presence
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -70,6 +71,35 @@ func readLog(s string) (all []Line) {
 	return all
 }
 
+// hideFormerCustomers removes from states what happened before their devices were handed over to reach.
+func (s *Service) hideFormerCustomers(ctx context.Context, org auth.OrgID, reach devices.Reach, states []State) error {
+	if !reach.Limited() {
+		return nil
+	}
+	lineages, err := s.DeviceRegistry.Lineages(ctx, org)
+	if err != nil {
+		return outage.Wrap(err)
+	}
+	for i := range states {
+		x := &states[i]
+		since := reach.Since(lineages.Handovers(x.Type + ":" + x.Device))
+		if !since.IsZero() {
+			x.hideBefore(since)
+		}
+	}
+	return nil
+}
+
+func (x *State) hideBefore(since time.Time) {
+	x.Log = slices.DeleteFunc(x.Log, func(l Line) bool { return l.At.Before(since) })
+	if x.Since.Before(since) {
+		x.Since, x.Address = time.Time{}, ""
+	}
+	if x.Until.Before(since) {
+		x.Until, x.Cause, x.Reason = time.Time{}, "", ""
+	}
+}
+
 // A Filter chooses clients. The zero Filter chooses all.
 type Filter struct {
 	Type, Device string // of devices
@@ -132,7 +162,10 @@ func (s *Service) States(ctx context.Context, a iam.Actor, org auth.OrgID, f Fil
 		}
 		return err
 	}))
-	return all, next, err
+	if err != nil {
+		return nil, "", err
+	}
+	return all, next, s.hideFormerCustomers(ctx, org, reach, all)
 }
 
 // State returns the state of one client. errs.NotFound: it was never connected, or is
@@ -150,5 +183,9 @@ func (s *Service) State(ctx context.Context, a iam.Actor, org auth.OrgID, client
 	if err != nil {
 		return State{}, err
 	}
-	return x, nil
+	one := []State{x}
+	if err := s.hideFormerCustomers(ctx, org, reach, one); err != nil {
+		return State{}, err
+	}
+	return one[0], nil
 }

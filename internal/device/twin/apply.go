@@ -33,7 +33,7 @@ type lot struct {
 	stored  map[key]int64 // the stateRow.Event with which they were read
 	changed map[key]bool
 	told    []notice
-	reused  map[string]int64 // as from records.ReusedAfter
+	reused  map[string]int64 // as from records.ReusedOrHandedOverAfter
 	size    int              // of what was made, about
 }
 
@@ -97,7 +97,7 @@ func (f *feed) loadFromDatabase(ctx context.Context, events []arrived) (l *lot, 
 		if err != nil {
 			return err
 		}
-		l.reused, err = records.ReusedAfter(ctx, tx, f.org, events[0].received)
+		l.reused, err = records.ReusedOrHandedOverAfter(ctx, tx, f.org, events[0].received)
 		if err != nil {
 			return err
 		}

@@ -51,7 +51,7 @@ func (l *ledger) load(ctx context.Context, q lotQuery) (lotRows, error) {
 			}
 			rows.Devices = append(rows.Devices, d)
 		}
-		rows.Reused, err = records.ReusedAfter(ctx, tx, at.Org, q.Since)
+		rows.Reused, err = records.ReusedOrHandedOverAfter(ctx, tx, at.Org, q.Since)
 		return rows, err
 	})
 }

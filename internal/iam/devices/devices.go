@@ -310,7 +310,8 @@ func (r *Service) deleteRevoked(ctx context.Context, a iam.Actor, org auth.OrgID
 		if err := r.access.WarnOfDependents(ctx, tx, a, Removal(org, deleted)); err != nil {
 			return err
 		}
-		if err := r.leaveGroups(ctx, tx, org, deleted); err != nil {
+		whenDone(tx, func() { r.WarnOfDeletion(ctx, org, Sample{Count: 1, Examples: []string{deleted.String()}}) })
+		if err := r.leaveGroups(withoutPastWarnings(ctx), tx, org, deleted); err != nil {
 			return err
 		}
 		if err := r.tellDependents(func(x Dependent) error { return x.DeletingDevice(ctx, tx, org, deleted) }); err != nil {

@@ -104,6 +104,7 @@ func (r *Service) move(ctx context.Context, tx *store.Tx, org auth.OrgID, group 
 	if err := withdrawOnLeaving(ctx, tx, org, group, out); err != nil {
 		return err
 	}
+	r.warnOfMovedPast(ctx, tx, org, group, in, out)
 	e := iam.Effect{Org: org, Moves: &iam.Moves{Group: group, In: records.JoinNames(in), Out: records.JoinNames(out)}}
 	if err := r.core.Changed(ctx, tx, []iam.Effect{e}); err != nil {
 		return err

@@ -51,6 +51,7 @@ func (r *Service) regroupChecked(ctx context.Context, tx *store.Tx, by Reach, ol
 		return err
 	}
 	for _, m := range ofGateways {
+		r.warnOfMovedPast(ctx, tx, e.Org, m.group, m.in, m.out)
 		if err := withdrawLimitedEnrolments(ctx, tx, e.Org, m.out...); err != nil {
 			return err
 		}

@@ -217,7 +217,10 @@ func (r *Service) DeleteGroup(ctx context.Context, a iam.Actor, org auth.OrgID, 
 		if err := store.Exec(ctx, tx, `DELETE FROM resource_group_holder WHERE org = $1 AND group_id = $2`, org, id); err != nil {
 			return err
 		}
-		return r.emptySome(ctx, tx, org, id)
+		if err := r.forgetGroupInHandovers(ctx, tx, org, id); err != nil {
+			return err
+		}
+		return r.emptySome(withoutPastWarnings(ctx), tx, org, id)
 	})
 }
 

@@ -2,6 +2,7 @@ package devices
 
 import (
 	"context"
+	"iter"
 	"maps"
 	"sync"
 	"time"
@@ -19,11 +20,12 @@ type Lineages struct {
 	loading sync.Mutex // held during refresh, so that nobody overtakes it; guards loaded
 	loaded  bool
 
-	mu       sync.RWMutex // guards the fields below
-	bySource map[string]records.Lineage
-	stale    map[string]changes // to be read again
-	version  uint64             // rises with each change of bySource
-	recent   []string           // the sources of the last changes
+	mu        sync.RWMutex // guards the fields below
+	bySource  map[string]records.Lineage
+	handovers map[string][]records.Handover // by source, oldest first; copies on other nodes have none
+	stale     map[string]changes            // to be read again
+	version   uint64                        // rises with each change of bySource
+	recent    []string                      // the sources of the last changes
 }
 
 // changes counts the open transactions that change a lineage.
@@ -42,21 +44,56 @@ func (c *Lineages) Of(source string) records.Lineage {
 	return c.bySource[source]
 }
 
-// Reused returns auth.Spec.Reused for some devices. It goes through them or through the tombstones, whichever are fewer.
-func (c *Lineages) Reused(devices nameset.Union) map[string]int64 {
+// Handovers returns those of a TYPE:ID, oldest first. Do not modify the result.
+func (c *Lineages) Handovers(source string) []records.Handover {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	sources := devices.All()
-	if len(c.bySource) < devices.MaxLen() {
-		sources = maps.Keys(c.bySource)
-	}
-	reused := map[string]int64{}
-	for source := range sources {
+	return c.handovers[source]
+}
+
+// HasHandovers reports whether any device of the organisation was handed over.
+func (c *Lineages) HasHandovers() bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return len(c.handovers) > 0
+}
+
+// Reused returns auth.Spec.Reused for some devices, where a hand-over counts as a reuse.
+func (c *Lineages) Reused(devices nameset.Union) map[string]int64 {
+	reused := c.HandedOver(devices)
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	for source := range candidates(devices, c.bySource) {
 		if t := c.bySource[source].Last(); t.Reused != 0 && t.Covers(0) && devices.Has(source) {
+			reused[source] = max(reused[source], t.Reused)
+		}
+	}
+	return reused
+}
+
+// HandedOver is Reused for the hand-overs alone.
+func (c *Lineages) HandedOver(devices nameset.Union) map[string]int64 {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	reused := map[string]int64{}
+	for source := range candidates(devices, c.handovers) {
+		all := c.handovers[source]
+		if len(all) == 0 || !devices.Has(source) {
+			continue
+		}
+		if t := (records.Tombstone{Reused: all[len(all)-1].Reused()}); t.Covers(0) {
 			reused[source] = t.Reused
 		}
 	}
 	return reused
+}
+
+// candidates returns the devices or the keys of a map, whichever are fewer.
+func candidates[T any](devices nameset.Union, bySource map[string]T) iter.Seq[string] {
+	if len(bySource) < devices.MaxLen() {
+		return maps.Keys(bySource)
+	}
+	return devices.All()
 }
 
 // Empty reports whether the organisation has never deleted a device.
@@ -141,7 +178,7 @@ func (c *Lineages) takeStale() (sources []string) {
 }
 
 func (c *Lineages) load(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
-	all, err := records.ReadTombstones(ctx, tx, `ORDER BY source, deleted_at`, org)
+	all, err := records.ReadTombstones(ctx, tx, records.OnlyDeletions+`ORDER BY source, deleted_at`, org)
 	if err != nil {
 		return err
 	}
@@ -149,9 +186,17 @@ func (c *Lineages) load(ctx context.Context, tx *store.Tx, org auth.OrgID) error
 	for _, t := range all {
 		bySource[t.Source] = append(bySource[t.Source], t)
 	}
+	made, err := records.ReadHandovers(ctx, tx, "", org)
+	if err != nil {
+		return err
+	}
+	handovers := map[string][]records.Handover{}
+	for _, h := range made {
+		handovers[h.Source] = append(handovers[h.Source], h)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.bySource, c.recent = bySource, nil
+	c.bySource, c.handovers, c.recent = bySource, handovers, nil
 	c.version++
 	return nil
 }
@@ -162,8 +207,13 @@ func (c *Lineages) refresh(ctx context.Context, tx *store.Tx, org auth.OrgID, so
 		if err != nil {
 			return err
 		}
+		handovers, err := records.HandoversOf(ctx, tx, org, source)
+		if err != nil {
+			return err
+		}
 		c.mu.Lock()
-		c.bySource[source] = l
+		setOrDelete(c.bySource, source, l)
+		setOrDelete(c.handovers, source, handovers)
 		c.recent = append(c.recent[max(len(c.recent)+1-maxRecentLineages, 0):], source)
 		c.version++
 		c.mu.Unlock()
@@ -171,20 +221,32 @@ func (c *Lineages) refresh(ctx context.Context, tx *store.Tx, org auth.OrgID, so
 	return nil
 }
 
-// changeTombstone runs a statement whose first arguments are the key of t. The cache reads that
-// lineage anew until the outcome of tx is known, so it is never behind the commit.
+func setOrDelete[S ~[]T, T any](bySource map[string]S, source string, list S) {
+	if len(list) == 0 {
+		delete(bySource, source)
+		return
+	}
+	bySource[source] = list
+}
+
+// changeTombstone runs a statement whose first arguments are the key of t.
 func (r *Service) changeTombstone(ctx context.Context, tx *store.Tx, org auth.OrgID, t records.Tombstone, statement string, more ...any) error {
+	r.markLineageStale(tx, org, t.Source)
+	_, err := tx.ExecContext(ctx, statement, append([]any{org, t.Source, t.Deleted}, more...)...)
+	return errs.While("record deleted device", err)
+}
+
+// markLineageStale has the cache read a lineage anew until the outcome of tx is known, so that it is never behind the commit.
+func (r *Service) markLineageStale(tx *store.Tx, org auth.OrgID, source string) {
 	c := r.cachedLineages(org)
 	count := func(open int) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.stale[t.Source] = changes{open: max(c.stale[t.Source].open+open, 0), last: time.Now()}
+		c.stale[source] = changes{open: max(c.stale[source].open+open, 0), last: time.Now()}
 	}
 	count(1)
 	tx.OnCommit(func() { count(-1) })
 	tx.OnUndo(func() { count(-1) })
-	_, err := tx.ExecContext(ctx, statement, append([]any{org, t.Source, t.Deleted}, more...)...)
-	return errs.While("record deleted device", err)
 }
 
 // reloadLineages has all of an organisation's tombstones read again.

@@ -73,6 +73,21 @@ var Resources = []resource.Resource{{
 		{Part: "watson-devices", Text: "Set the devices' extensions and alerts of watson-devices.jsonl (%d) with Watson's API."},
 	},
 }, {
+	Name:    "hand-over",
+	Subject: "devices",
+	Routes:  "org/handovers org/handover-imports org/devices/*/*/handovers",
+	Actions: "device.handover",
+	Tables:  resource.Tables{Org: "handover_group"},
+	References: []resource.Reference{
+		{Column: "handover_group.group_id", To: resource.ToGroup},
+	},
+	DeviceRows: []resource.DeviceRows{{Table: "handover_group", Note: "forgetHandovers erases them"}},
+	Export:     []resource.Part{{Name: "handovers", Path: "/handovers?limit=1000"}},
+	Import: []resource.Step{
+		{Part: "handovers", Phase: resource.Data, Label: "hand-overs", Name: "{device} {date}", Anonymous: true, Restricts: true,
+			Apply: resource.Send(http.MethodPost, "/handover-imports", resource.Fields("device", "date", "to", "from", "stayed"))},
+	},
+}, {
 	Name:    "resource group",
 	Subject: "resource groups",
 	Routes:  "org/groups watson/groups watson/accesscontrol",

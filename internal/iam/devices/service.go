@@ -29,6 +29,9 @@ type Service struct {
 	lineages    sync.Map // auth.OrgID to *Lineages
 	pending     background.Signal
 
+	handoverHooks []HandoverHook
+	hasReadings   HasReadings // nil without a history
+
 	unfinishedGroups background.Signal
 	conditions       conditionCache
 	changeWatches    sync.Map // a set of *changeWatch

@@ -22,7 +22,7 @@ type origin int
 const (
 	created     origin = iota // it has sent nothing yet
 	sighted                   // a mapping has found it in messages that arrived after the deletion
-	replacement               // it takes over the history and the alarms
+	replacement               // it takes over the history, the alarms and the hand-overs
 )
 
 // A SetAside moves the rows that a deleted device has under a name to t.FormerName or, if
@@ -49,22 +49,33 @@ func (r *Service) setAside(ctx context.Context, tx *store.Tx, org auth.OrgID, na
 	if name != t.Source {
 		return nil
 	}
-	suffix := ":" + string(org) + ":" + t.Source
+	r.forgetRefusals(tx, org, t.Source)
+	return r.forgetHandovers(ctx, tx, org, t.Source)
+}
+
+// forgetRefusals removes a TYPE:ID from the log of refusals, once tx has been committed.
+func (r *Service) forgetRefusals(tx *store.Tx, org auth.OrgID, source string) {
+	suffix := ":" + string(org) + ":" + source
 	tx.OnCommit(func() {
 		r.core.Refusals.Forget(string(org), func(x *refusal.Refusal) bool {
 			typ, id, _ := profile.DeviceIn(x.Topic)
-			return strings.HasSuffix(x.Principal, suffix) || strings.HasSuffix(x.FullOwner, suffix) || typ+":"+id == t.Source
+			return strings.HasSuffix(x.Principal, suffix) || strings.HasSuffix(x.FullOwner, suffix) || typ+":"+id == source
 		})
 	})
-	return nil
+}
+
+// nextTombstoneTime returns the present time, or a later one that follows all tombstones of a TYPE:ID.
+func (r *Service) nextTombstoneTime(ctx context.Context, tx *store.Tx, org auth.OrgID, source string) (int64, error) {
+	last, err := store.Value[int64](ctx, tx, `SELECT COALESCE(MAX(deleted_at), 0) FROM device_tombstone WHERE org = $1 AND source = $2`, org, source)
+	return max(r.core.Now().UnixMilli(), last+1), errs.While("read deleted devices", err)
 }
 
 func (r *Service) addTombstone(ctx context.Context, tx *store.Tx, org auth.OrgID, source string) (records.Tombstone, error) {
-	earlier, err := records.ReadLineage(ctx, tx, org, source)
+	deleted, err := r.nextTombstoneTime(ctx, tx, org, source)
 	if err != nil {
 		return records.Tombstone{}, err
 	}
-	t := records.Tombstone{Source: source, Deleted: max(r.core.Now().UnixMilli(), earlier.Last().Deleted+1)}
+	t := records.Tombstone{Source: source, Deleted: deleted}
 	return t, r.changeTombstone(ctx, tx, org, t, `INSERT INTO device_tombstone (org, source, deleted_at) VALUES ($1, $2, $3)`)
 }
 

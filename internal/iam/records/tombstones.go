@@ -17,6 +17,8 @@ type Tombstone struct {
 	Reused  int64 // what arrives from then on belongs to the next device with the id; 0: there is none
 	Erased  bool
 	Pending int64 // changes that the message store and the history have yet to follow
+	// HandedOver, unless 0, makes it that of a Handover with this date.
+	HandedOver int64 `cbor:",omitempty"`
 }
 
 // FormerName returns a name that no other device ever has, such as pump:b~20260301T080000.000.
@@ -71,21 +73,35 @@ func (l Lineage) Last() Tombstone {
 
 // ReadTombstones reads those of the organisation $1. rest follows that condition.
 func ReadTombstones(ctx context.Context, tx *store.Tx, rest string, args ...any) ([]Tombstone, error) {
-	const q = `SELECT source, deleted_at, reused_at, erased_at > 0, pending FROM device_tombstone WHERE org = $1 `
-	fields := func(t *Tombstone) []any { return []any{&t.Source, &t.Deleted, &t.Reused, &t.Erased, &t.Pending} }
+	const q = `SELECT source, deleted_at, reused_at, erased_at > 0, pending, handed_at FROM device_tombstone WHERE org = $1 `
+	fields := func(t *Tombstone) []any {
+		return []any{&t.Source, &t.Deleted, &t.Reused, &t.Erased, &t.Pending, &t.HandedOver}
+	}
 	all, err := store.Collect(ctx, tx, fields, q+rest, args...)
 	return all, errs.While("read deleted devices", err)
 }
 
+// OnlyDeletions is the condition for ReadTombstones that leaves out those of hand-overs. See Handover.
+const OnlyDeletions = `AND handed_at = 0 `
+
 // ReadLineage reads the deleted devices that had a TYPE:ID.
 func ReadLineage(ctx context.Context, tx *store.Tx, org auth.OrgID, source string) (Lineage, error) {
-	return ReadTombstones(ctx, tx, `AND source = $2 ORDER BY deleted_at`, org, source)
+	return ReadTombstones(ctx, tx, OnlyDeletions+`AND source = $2 ORDER BY deleted_at`, org, source)
 }
 
 // ReusedAfter returns when each TYPE:ID last passed to another device, if that was after a time.
 // Whoever stores events with a delay leaves out those that arrived before.
 func ReusedAfter(ctx context.Context, tx *store.Tx, org auth.OrgID, after int64) (map[string]int64, error) {
-	all, err := ReadTombstones(ctx, tx, `AND reused_at > $2`, org, after)
+	return reusedAfter(ctx, tx, org, after, OnlyDeletions)
+}
+
+// ReusedOrHandedOverAfter is ReusedAfter for stores that cannot tell later which customer an event was of.
+func ReusedOrHandedOverAfter(ctx context.Context, tx *store.Tx, org auth.OrgID, after int64) (map[string]int64, error) {
+	return reusedAfter(ctx, tx, org, after, "")
+}
+
+func reusedAfter(ctx context.Context, tx *store.Tx, org auth.OrgID, after int64, condition string) (map[string]int64, error) {
+	all, err := ReadTombstones(ctx, tx, condition+`AND reused_at > $2`, org, after)
 	reused := map[string]int64{}
 	for _, t := range all {
 		if t.Covers(after) {

@@ -44,6 +44,7 @@ func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	s.desiredStateRoutes(r)
 	s.detailRoutes(r)
 	s.deviceErasureRoutes(r)
+	s.handoverRoutes(r)
 	s.deviceImportRoutes(r)
 	s.deviceJobRoutes(r)
 	s.deviceListRoutes(r)

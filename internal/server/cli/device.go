@@ -17,7 +17,7 @@ func deviceCommand(e *env) *cobra.Command {
 		deviceChange(e, "disable", "Close a device's connection and refuse new ones", client.DeviceChange{Disabled: new(true)}),
 		deviceChange(e, "enable", "Let a device connect again", client.DeviceChange{Disabled: new(false)}),
 		deviceChange(e, "detach", "Detach a device from its gateway", client.DeviceChange{Gateway: new("")}),
-		deviceAttach(e), deviceRegisters(e), deviceRotate(e), deviceEnrol(e), deviceCerts(e), deviceRevoke(e), deviceDelete(e),
+		deviceAttach(e), deviceRegisters(e), deviceRotate(e), deviceEnrol(e), deviceCerts(e), deviceRevoke(e), deviceDelete(e), deviceHandover(e), deviceHandovers(e),
 		deviceManagement(e), deviceLocation(e), deviceDiagnostics(e),
 		deviceAsk(e, "reboot", "Reboot devices", "device/reboot"), deviceAsk(e, "reset", "Reset devices to factory settings", "device/factoryReset"))
 }
@@ -74,7 +74,7 @@ func deviceCreate(e *env) *cobra.Command {
 	c.Example = "  keepmq type create sensor\n  keepmq device create sensor hall-1"
 	c.Flags().StringVar(&in.Gateway, "gateway", "", "the gateway it is attached to, as TYPE:ID")
 	c.Flags().BoolVar(&in.Registers, "registers", false, "let a gateway register devices by publishing or subscribing for them")
-	c.Flags().BoolVar(&in.KeepHistory, "keep-history", false, "take over the history and alarms of the deleted device with this id")
+	c.Flags().BoolVar(&in.KeepHistory, "keep-history", false, "take over the history, alarms, meter exchanges and hand-overs of the deleted device with this id")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		in.Type, in.ID = a[0], a[1]
 		created, err := r.api().CreateDevice(ctx, r.org, in)
@@ -99,6 +99,9 @@ func deviceDelete(e *env) *cobra.Command {
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		if erase {
 			return e.eraseDevice(ctx, r, a, *yes)
+		}
+		if !*yes {
+			e.note("Finished totals of its type and its groups lose its readings. To keep those, disable it or hand it over instead.")
 		}
 		if err := e.sure(*yes, "device "+a[0]+" "+a[1]); err != nil {
 			return err

@@ -92,6 +92,8 @@ func (s *server) changeDevice(w http.ResponseWriter, r *http.Request, actor iam.
 // lockTimes are for how long somebody is locked out.
 var lockTimes = []choice{{"1", "an hour"}, {"24", "a day"}, {"168", "a week"}, {"0", "until it is unlocked"}}
 
+const deletionWarning = "Finished totals of types and groups lose the readings of a deleted device. This cannot be undone."
+
 // Changes are what the person may do with the device, each of which asks first.
 func (p devicePage) Changes() (all []confirm) {
 	of := [][2]string{{"org", string(p.Org.ID)}, {"type", p.Device.Type}, {"id", p.Device.ID}}
@@ -119,7 +121,8 @@ func (p devicePage) Changes() (all []confirm) {
 	}
 	add("device:credential", confirm{Ask: "New token", Text: "The new token is shown once. Connections that use the old one close when it expires.", Do: "Create a new token", Action: "rotate",
 		Inputs: []input{overlapInput}})
-	add("device:write", confirm{Ask: "Delete", Text: "This deletes it with its token, its certificates and its details. This cannot be undone.", Do: "Delete " + p.Device.ID, Action: "delete"})
+	add("device:write", confirm{Ask: "Delete", Text: "This deletes it with its token, its certificates and its details. " + deletionWarning,
+		Do: "Delete " + p.Device.ID, Action: "delete"})
 	if p.May("device:write") && p.MayForAll("org:write") {
 		all = append(all, confirm{Ask: "Erase with its data",
 			Text: "This deletes it with its history, alarms, alerts and retained messages. " + erasureWarning,

@@ -24,6 +24,7 @@ var manualSections = map[string]string{
 	"/devices/types/topics":   "guides/topics.md",
 	"/devices/types/formula":  "guides/formulas.md",
 	"/devices/types/channels": "guides/meanings.md",
+	"/devices/handover":       "guides/handover.md",
 	"/devices/erase":          "guides/personal-data.md#erase-a-device",
 	"/devices/jobs":           "reference/device-management.md#bulk-actions",
 	"/devices/types/commands": "guides/commands.md",

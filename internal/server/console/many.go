@@ -30,7 +30,7 @@ var deeds = []deed{
 	{bulk.Lock, "Lock out", "Their connections end at once, and they cannot reconnect until the lock ends.", "Locking devices out", true},
 	{bulk.Group, "Add to a group", "People and keys limited to the group gain access to them.", "Adding devices to a group", false},
 	{bulk.Restart, "Restart", "They are asked to restart, if they are managed: now, or when they connect next.", "Restarting devices", false},
-	{bulk.Delete, "Delete", "This deletes them with their tokens, their certificates and their details. This cannot be undone.", "Deleting devices", true},
+	{bulk.Delete, "Delete", "This deletes them with their tokens, their certificates and their details. " + deletionWarning, "Deleting devices", true},
 	{bulk.Erase, "Erase", "This deletes them with their history, alarms, alerts and retained messages. " + erasureWarning, "Erasing devices", true},
 }
 

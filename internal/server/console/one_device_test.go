@@ -234,3 +234,22 @@ func TestSessionOfADevice(t *testing.T) {
 	link, _, _ := strings.Cut(rest, `"`)
 	f.do(t, "GET", strings.ReplaceAll(link, "&amp;", "&")).is(t, 200).says(t, commands+"#")
 }
+
+func TestHandOverADevice(t *testing.T) {
+	f := start(t)
+	f.signIn(t)
+	org := f.first.Org.ID
+	form := url.Values{"org": {string(org)}, "type": {"sensor"}, "id": {"sensor-1"}, "to": {"okafor"}, "credentials": {"replace"}, "do": {"check"}}
+	f.do(t, "GET", "/devices/one?"+form.Encode()).is(t, 200).says(t, "/devices/handover?")
+	page := f.do(t, "GET", "/devices/handover?"+form.Encode()).is(t, 200).omits(t, "Hand it over")
+	checkPage(t, "/devices/handover", page.body)
+	f.post(t, "/devices/handover", form).says(t, "not found")
+	f.post(t, "/groups", url.Values{"org": {string(org)}, "id": {"okafor"}}).is(t, http.StatusSeeOther)
+	form.Set("date", "2099-01-01T00:00")
+	f.post(t, "/devices/handover", form).is(t, http.StatusUnprocessableEntity).says(t, "in the future")
+	form.Set("date", "2025-03-01T00:00")
+	f.post(t, "/devices/handover", form).is(t, 200).says(t, "what would happen</h2>").omits(t, "Its hand-overs").omits(t, "data-copy")
+	form.Set("do", "hand-over")
+	page = f.post(t, "/devices/handover", form).is(t, 200).says(t, "It is handed over").says(t, "Its hand-overs").says(t, "data-copy")
+	checkPage(t, "/devices/handover", page.body)
+}

@@ -248,6 +248,8 @@ func (s *server) fleetRoutes(mux *http.ServeMux) {
 	mux.Handle("POST /devices/pick", s.person(with(s.formOrg, s.searchPicker)))
 	mux.Handle("GET /devices/new", s.person(s.newDevice))
 	mux.Handle("POST /devices/new", s.person(with(s.formOrg, s.makeDevice)))
+	mux.Handle("GET /devices/handover", s.person(with(s.ofOrg, s.handOverDevice)))
+	mux.Handle("POST /devices/handover", s.person(with(s.ofOrg, s.handOverDevice)))
 	mux.Handle("GET /devices/erase", s.person(with(s.ofOrg, s.eraseDevice)))
 	mux.Handle("POST /devices/erase", s.person(with(s.ofOrg, s.eraseDevice)))
 	mux.Handle("GET /devices/edit", s.person(shows(s.showEditDevice)))

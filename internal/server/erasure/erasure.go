@@ -2,7 +2,7 @@
 //
 // An erasure begins with one transaction, which deletes the device with the rows that depend on it,
 // and marks its tombstone as pending. Every later step can be repeated, and the mark goes last.
-// The tombstone is also pending when its id is reused, for the retained messages alone.
+// The tombstone is also pending when its id is reused, and after a hand-over, for the retained messages alone.
 package erasure
 
 import (

@@ -22,6 +22,7 @@ import (
 	"github.com/keepmq/keepmq/internal/device/inventory"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/device/presence"
+	"github.com/keepmq/keepmq/internal/device/twin"
 	"github.com/keepmq/keepmq/internal/edge/hub"
 	"github.com/keepmq/keepmq/internal/iam/branding"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
@@ -42,6 +43,7 @@ import (
 	"github.com/keepmq/keepmq/internal/server/brokeradmin"
 	"github.com/keepmq/keepmq/internal/server/catalog"
 	"github.com/keepmq/keepmq/internal/server/erasure"
+	"github.com/keepmq/keepmq/internal/server/handover"
 	"github.com/keepmq/keepmq/internal/server/keys"
 	"github.com/keepmq/keepmq/internal/server/orgconfig"
 	"github.com/keepmq/keepmq/internal/server/partitioning"
@@ -86,6 +88,7 @@ type Set struct {
 
 	Personal *personal.Service // export and erasure of people's data
 	Erasure  *erasure.Service  // erasure of devices
+	Handover *handover.Service // of devices to other customers
 
 	Routes     *route.Service   // routes into other systems
 	Deliveries *delivery.Runner // runs them, and Watson's actions and connectors
@@ -139,6 +142,9 @@ func New(c Config) Set {
 	c.Registry.Access.SetReferences(catalog.References)
 	s.Personal = personal.New(personal.Config{DB: c.DB, People: c.Registry.People, Audit: c.Audit, Log: c.Log})
 	s.Erasure = erasure.New(erasure.Config{DB: c.DB, Devices: c.Registry.Devices, History: c.History, Engine: c.Engine, Log: c.Log})
+	s.Handover = &handover.Service{DB: c.DB, Registry: c.Registry, Erasure: s.Erasure}
+	c.Registry.Devices.OnHandover(mgmt.HandOver)
+	c.Registry.Devices.OnHandover(twin.HandOver)
 	s.Artifacts = artifact.New(artifact.Config{
 		DB:           c.DB,
 		Ring:         c.Ring,

@@ -80,6 +80,7 @@ func New(c Config) *Service {
 	s := &Service{Config: c, batch: 500, maxListed: 10_000, changed: background.NewSignal(), now: time.Now, progress: c.History.Progress}
 	c.History.SetWatcher(s)
 	c.Devices.OnSetAside(s.setAside)
+	c.Devices.OnHandover(s.handOver)
 	c.Alerts.Alarms = forAlerts{s}
 	return s
 }
@@ -149,6 +150,10 @@ func (s *Service) Acknowledge(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	if err != nil {
 		return x, err
 	}
+	tenures, err := s.Devices.Tenures(ctx, org, reach.Viewer())
+	if err != nil {
+		return x, err
+	}
 	args := []any{org, key, time.Now().UnixMicro(), a.Principal.String(), sealed.AlarmComment.Arg(comment, org, key)}
 	err = s.DB.Update(ctx, func(tx *store.Tx) error {
 		all, err := queryAlarms(ctx, tx, `UPDATE alarm SET acked_at = $3, acked_by = $4, comment = CASE WHEN $5 = '' THEN comment ELSE $5 END,
@@ -156,7 +161,7 @@ func (s *Service) Acknowledge(ctx context.Context, a iam.Actor, org auth.OrgID, 
 		if err != nil {
 			return err
 		}
-		if len(all) == 0 || !within.Has(all[0].Source) {
+		if len(all) == 0 || !within.Has(all[0].Source) || tenures.Hides(all[0].Source, all[0].Raised.UnixMilli()) {
 			return noAlarm(id) // which rolls the update back
 		}
 		x = all[0]

@@ -12,38 +12,55 @@ import (
 
 // setAside is a devices.SetAside. Standing alarms clear first, so that receivers learn of their end.
 func (s *Service) setAside(ctx context.Context, tx *store.Tx, org auth.OrgID, name string, t records.Tombstone) error {
-	rules, err := store.Column[string](ctx, tx, `SELECT rule FROM alarm WHERE org = $1 AND source = $2 AND cleared_at + 0 = 0`, org, name)
-	if err != nil {
+	if _, err := s.clearStanding(ctx, tx, org, name, reasonDeviceDeleted); err != nil {
 		return err
 	}
-	for _, rule := range rules {
-		if err := s.clear(ctx, tx, org, &Rule{Name: rule}, change{source: name, reason: reasonDeviceDeleted}); err != nil {
-			return err
-		}
-	}
-	for _, table := range []string{"alarm_pending", "alarm_late"} {
-		forget := `DELETE FROM ` + table + ` WHERE org = $1 AND source = $2
-			AND rule IN (SELECT name FROM alarm_rule WHERE org = $1 UNION SELECT rule FROM alarm_cleanup WHERE org = $1)`
-		if err := store.Exec(ctx, tx, forget, org, name); err != nil {
-			return err
-		}
-	}
-	if err := store.Exec(ctx, tx, `DELETE FROM alarm_mute WHERE org = $1 AND source = $2`, org, name); err != nil {
+	if err := forgetProgress(ctx, tx, org, name); err != nil {
 		return err
 	}
-	// The board's lock is taken before a transaction, never within one.
-	tx.OnCommit(func() {
-		b := s.board(org)
-		b.setAside.Store(name, true)
-		b.version.Add(1)
-	})
+	s.dropWatches(tx, org, name)
 	if t.Erased {
 		return store.Exec(ctx, tx, `DELETE FROM alarm WHERE org = $1 AND source = $2`, org, name)
 	}
 	return store.Exec(ctx, tx, `UPDATE alarm SET source = $3 WHERE org = $1 AND source = $2`, org, name, t.FormerName())
 }
 
-// dropSetAside ends the watches of devices that were erased, or whose ids were reused.
+// clearStanding clears the standing alarms of a source, and returns their number.
+func (s *Service) clearStanding(ctx context.Context, tx *store.Tx, org auth.OrgID, source, reason string) (int, error) {
+	rules, err := store.Column[string](ctx, tx, `SELECT rule FROM alarm WHERE org = $1 AND source = $2 AND cleared_at + 0 = 0`, org, source)
+	if err != nil {
+		return 0, err
+	}
+	for _, rule := range rules {
+		if err := s.clear(ctx, tx, org, &Rule{Name: rule}, change{source: source, reason: reason}); err != nil {
+			return 0, err
+		}
+	}
+	return len(rules), nil
+}
+
+// forgetProgress deletes a source's mutes, and what is stored of its way to an alarm.
+func forgetProgress(ctx context.Context, tx *store.Tx, org auth.OrgID, source string) error {
+	for _, table := range []string{"alarm_pending", "alarm_late"} {
+		forget := `DELETE FROM ` + table + ` WHERE org = $1 AND source = $2
+			AND rule IN (SELECT name FROM alarm_rule WHERE org = $1 UNION SELECT rule FROM alarm_cleanup WHERE org = $1)`
+		if err := store.Exec(ctx, tx, forget, org, source); err != nil {
+			return err
+		}
+	}
+	return store.Exec(ctx, tx, `DELETE FROM alarm_mute WHERE org = $1 AND source = $2`, org, source)
+}
+
+// dropWatches has the board call dropSetAside after the commit. The board's lock is taken before a transaction, never within one.
+func (s *Service) dropWatches(tx *store.Tx, org auth.OrgID, source string) {
+	tx.OnCommit(func() {
+		b := s.board(org)
+		b.setAside.Store(source, true)
+		b.version.Add(1)
+	})
+}
+
+// dropSetAside ends the watches of devices that were erased or handed over, or whose ids were reused.
 func (b *board) dropSetAside(now int64) {
 	for source := range b.setAside.Range {
 		b.setAside.Delete(source)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -75,7 +76,13 @@ func (f forAlerts) FollowUpFor(ctx context.Context, org auth.OrgID, id, contact 
 func withinReach(q *iam.Statement, reach devices.Reach) string {
 	var names string
 	names, q.Args = reach.Names(q.Args)
-	return "source IN (SELECT n.type || ':' || n.id FROM (" + names + ") n)"
+	since := reach.SinceSQL(q, "alarm.source", records.HandoverDate)
+	return amongNames(names) + " AND raised_at >= " + since
+}
+
+// amongNames returns the condition that an alarm is of a device whose type and id a query selects.
+func amongNames(query string) string {
+	return "source IN (SELECT n.type || ':' || n.id FROM (" + query + ") n)"
 }
 
 func (f forAlerts) EachRaised(ctx context.Context, org auth.OrgID, reach devices.Reach, after, until time.Time, limit int,

@@ -17,7 +17,6 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
-	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -64,10 +63,11 @@ type position struct {
 // A listing finds the alarms of a Filter within somebody's reach.
 type listing struct {
 	Filter
-	org    auth.OrgID
-	reach  devices.Reach
-	within devices.Matcher
-	few    bool // so few devices are within reach that it is quicker to start from them
+	org     auth.OrgID
+	reach   devices.Reach
+	within  devices.Matcher // with the devices that were handed over to others
+	tenures devices.Tenures
+	few     bool // so few devices are within reach that it is quicker to start from them
 }
 
 // query returns the statement for the raised_at, id and source of some alarms after a position.
@@ -90,7 +90,9 @@ func (l listing) query(after position, limit int) (string, []any) {
 		named := records.DeviceNames + "AND d.type IN (SELECT t.id" + records.FromTypes + "WHERE t.org = $1) AND d.id IN (" + strings.Join(ids, ", ") + ")"
 		q.Where = append(q.Where, "source IN (SELECT column1 FROM (VALUES "+strings.Join(rows, ", ")+") v UNION ALL "+named+")")
 	case l.few:
-		q.Where = append(q.Where, withinReach(&q, l.reach))
+		var names string
+		names, q.Args = l.reach.PastNames(q.Args)
+		q.Where = append(q.Where, amongNames(names))
 	default:
 		cleared, raised = "cleared_at", "raised_at"
 	}
@@ -118,7 +120,8 @@ func (l listing) find(ctx context.Context, tx *store.Tx, after position, limit i
 				return err
 			}
 			seen++
-			if len(ids) < limit && l.within.Has(source) && (l.Chosen == nil || l.Chosen(source)) {
+			isOwn := l.within.Has(source) && !l.tenures.Hides(source, after.raised/1000)
+			if len(ids) < limit && isOwn && (l.Chosen == nil || l.Chosen(source)) {
 				ids = append(ids, after.id)
 			}
 			return nil
@@ -165,7 +168,7 @@ func (l listing) page(ctx context.Context, tx *store.Tx, cursor string, limit in
 }
 
 // List returns a page of the standing alarms and then, if asked, the cleared ones, each
-// newest first. A caller who is limited to resource groups gets those of the devices in them.
+// newest first. A caller who is limited to resource groups gets those that were raised in their periods.
 func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter, p iam.Page) (all []Alarm, next string, err error) {
 	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.AlertRead, rbac.SomeDevices)
 	if err != nil {
@@ -182,7 +185,12 @@ func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, f Filte
 		return nil, "", errs.E(errs.Invalid, "the rule must be one line of at most 200 characters")
 	}
 	l := listing{Filter: f, org: org, reach: reach}
-	if l.within, err = s.Devices.Matcher(ctx, reach, selector.Selector{}); err != nil {
+	l.within, l.tenures, err = s.pastOf(ctx, org, reach)
+	if err != nil {
+		return nil, "", err
+	}
+	former, err := s.receivedBefore(ctx, a, org)
+	if err != nil {
 		return nil, "", err
 	}
 	l.few = reach.All() != nil && l.within.Within[0].MaxLen() <= 20*s.batch
@@ -195,7 +203,7 @@ func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, f Filte
 		next = all[len(all)-1].cursor()
 	}
 	for i := range all {
-		all[i].redact(readings)
+		all[i].redactUnless(readings, former)
 		if all[i].MutedUntil.Before(cmp.Or(all[i].Cleared, s.now())) {
 			all[i].MutedUntil = time.Time{} // it has outlasted its mute
 		}

@@ -28,18 +28,23 @@ func (s *Service) During(
 	if err != nil {
 		return nil, false, err
 	}
-	within, err := s.Devices.Matcher(ctx, reach, selector.Selector{})
+	former, err := s.receivedBefore(ctx, a, org)
+	if err != nil {
+		return nil, false, err
+	}
+	within, tenures, err := s.pastOf(ctx, org, reach)
 	if err != nil {
 		return nil, false, err
 	}
 	var ids []string
-	const stood = `SELECT id, source FROM alarm WHERE org = $1 AND raised_at < $3 AND (cleared_at = 0 OR cleared_at > $2) ORDER BY raised_at, id`
+	const stood = `SELECT id, source, raised_at / 1000 FROM alarm WHERE org = $1 AND raised_at < $3 AND (cleared_at = 0 OR cleared_at > $2) ORDER BY raised_at, id`
 	err = store.Each(ctx, s.DB, func(rows *sql.Rows) error {
 		var id, source string
-		if err := rows.Scan(&id, &source); err != nil {
+		var raised int64
+		if err := rows.Scan(&id, &source, &raised); err != nil {
 			return err
 		}
-		if within.Has(source) && chosen(source) {
+		if within.Has(source) && !tenures.Hides(source, raised) && chosen(source) {
 			ids = append(ids, id)
 		}
 		return nil
@@ -57,7 +62,7 @@ func (s *Service) During(
 		all = append(all, found...)
 	}
 	for i := range all {
-		all[i].redact(readings)
+		all[i].redactUnless(readings, former)
 	}
 	const isFull = `SELECT COUNT(*) >= $2 AND COALESCE(MIN(raised_at), 0) > $3 FROM alarm WHERE org = $1 AND cleared_at > 0`
 	pruned, err = store.Value[bool](ctx, s.DB, isFull, org, keepCleared, from.UnixMicro())

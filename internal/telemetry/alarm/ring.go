@@ -201,6 +201,9 @@ func (b *board) stillApplying(ctx context.Context, tx *store.Tx, batch []change)
 		if c.reading != nil {
 			t, _ = lineages[c.source].At(c.reading.Arrived)
 		}
+		if c.isOfFormerCustomer(lineages[c.source]) {
+			continue
+		}
 		if !t.Erased && t.Reused == 0 && (exempt(c) || members.Has(c.source)) {
 			kept = append(kept, c)
 			continue

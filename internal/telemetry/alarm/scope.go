@@ -31,6 +31,7 @@ const (
 	reasonEdited         = "its rule was changed"
 	reasonNotCovered     = "its rule no longer covers the device"
 	reasonDeviceDeleted  = "its device was deleted"
+	reasonHandedOver     = "its device was handed over"
 	reasonDeviceDisabled = "its device was disabled"
 	reasonHistoryDeleted = "its history was deleted"
 )

@@ -30,7 +30,7 @@ func (s *Service) reportTransitions(ctx context.Context, tx *store.Tx, org auth.
 		if c.byEvent && c.reading != nil && c.reading.Arrived != 0 {
 			all[i].At = time.UnixMilli(c.reading.Arrived)
 		}
-		if c.reason == reasonDeviceDeleted {
+		if c.reason == reasonDeviceDeleted || c.reason == reasonHandedOver {
 			all[i].Source = ""
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/unit"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
@@ -85,6 +86,7 @@ type meterSource struct {
 	*fleetChannel
 	display   history.Display
 	exchanges map[string][]MeterExchange // by source, in the order of time
+	tenures   devices.Tenures
 }
 
 func (l *loader) fillConsumption(ctx context.Context, c *Content) error {
@@ -102,6 +104,10 @@ func (l *loader) fillConsumption(ctx context.Context, c *Content) error {
 	}
 	for i := range sources {
 		sources[i].exchanges, err = l.exchangesOf(ctx, sources[i].Channel)
+		if err != nil {
+			return err
+		}
+		sources[i].tenures, err = sources[i].fleet.Tenures(ctx)
 		if err != nil {
 			return err
 		}

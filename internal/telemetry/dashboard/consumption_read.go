@@ -26,8 +26,9 @@ type measurement struct {
 	Consumption
 	now     int64
 	counter counter
-	device  Stack     // the one that is being read
-	shared  []float64 // by step: what is a share of a longer time without readings
+	device  Stack      // the one that is being read
+	share   meterShare // of that device
+	shared  []float64  // by step: what is a share of a longer time without readings
 
 	found             [findingKinds]deviceTally
 	incomplete, twice deviceTally
@@ -76,7 +77,7 @@ func (l *loader) measure(ctx context.Context, c *Content, sources []meterSource,
 				if l.report {
 					m.addTotal(source, name)
 				}
-				if slices.ContainsFunc(sources[:i], func(s meterSource) bool { return s.Channel == name.Channel && s.fleet.Has(name.Source) }) {
+				if slices.ContainsFunc(sources[:i], func(s meterSource) bool { return s.Channel == name.Channel && m.countsToo(s, name.Source) }) {
 					m.twice.add(name.Source, 0)
 				}
 			})
@@ -110,7 +111,9 @@ func (m *measurement) read(ctx context.Context, source meterSource, fn func(tsdb
 		readings, silence int64
 	}
 	var later []unsteady
-	err := source.fleet.Scan(ctx, r, func(name tsdb.Name, points []tsdb.Point) error {
+	r.Wants = func(meter string) bool { return !source.shareOf(meter).lacks(m.from(), m.to()) }
+	fleet := source.fleet.Undivided()
+	err := fleet.Scan(ctx, r, func(name tsdb.Name, points []tsdb.Point) error {
 		d := unsteady{name: name, silence: source.silenceOf(name, points, m.Steps)}
 		for i := range points {
 			d.readings += points[i].Count
@@ -121,7 +124,7 @@ func (m *measurement) read(ctx context.Context, source meterSource, fn func(tsdb
 		}
 		m.counter.applyExchanges(source.exchanges[name.Source])
 		tolerance := source.tolerance(d.readings)
-		m.counter.steady = tolerance > 0 && m.counter.isSteady(tolerance)
+		m.counter.steady = tolerance > 0 && source.shareOf(name.Source).hasAll(m.from(), m.to()) && m.counter.isSteady(tolerance)
 		if !m.counter.steady {
 			later = append(later, d)
 			return nil
@@ -134,7 +137,7 @@ func (m *measurement) read(ctx context.Context, source meterSource, fn func(tsdb
 		return err
 	}
 	for _, d := range later {
-		channel, _ := source.fleet.Channel(d.name) // the fleet has named it
+		channel, _ := fleet.Channel(d.name) // the fleet has named it
 		points, step, err := m.detail(ctx, channel, d.readings)
 		if err != nil {
 			return err
@@ -187,6 +190,7 @@ func (m *measurement) detail(ctx context.Context, channel history.Channel, readi
 
 // countDevice fills m.device from m.counter.
 func (m *measurement) countDevice(source meterSource, name tsdb.Name, silence int64) {
+	m.share = source.shareOf(name.Source)
 	m.device.Total = 0
 	for i := range m.device.Amounts {
 		m.device.Amounts[i] = math.NaN()
@@ -203,7 +207,7 @@ func (m *measurement) countDevice(source meterSource, name tsdb.Name, silence in
 	if silence == never {
 		m.spread(last, m.now, 0)
 	}
-	if !m.isCovered(first, last, silence) {
+	if !m.isCovered(first, last, silence) || !m.share.hasAll(m.from(), m.to()) {
 		m.incomplete.add(name.Source, 0)
 	}
 	m.addFindings(name)
@@ -222,7 +226,7 @@ func (m *measurement) isCovered(first, last, silence int64) bool {
 func (m *measurement) addFindings(name tsdb.Name) {
 	var noted [findingKinds]bool
 	for _, f := range m.counter.findings {
-		if f.to <= m.from() || f.from >= m.to() {
+		if f.to <= m.from() || f.from >= m.to() || m.share.lacks(f.from, f.to) {
 			continue
 		}
 		if !noted[f.kind] {
@@ -236,7 +240,7 @@ func (m *measurement) addFindings(name tsdb.Name) {
 			m.Doubtful[i] = true
 		}
 		isJump := f.kind == steepRise || f.kind == skippedJump
-		if isJump && (m.Jump == nil || f.at > m.Jump.Time.UnixMilli()) {
+		if isJump && m.share.hasAll(f.from, f.to) && (m.Jump == nil || f.at > m.Jump.Time.UnixMilli()) {
 			c := &m.counter
 			i, _ := slices.BinarySearchFunc(c.samples, f.at, compareTime)
 			m.Jump = &MeterExchange{Source: name.Source, Channel: name.Channel, Time: m.time(f.at)}
@@ -252,7 +256,10 @@ func (m *measurement) spread(from, to int64, amount float64) {
 	}
 	for i := max(m.index(from), 0); i < m.count() && m.Edges[i] < to; i++ {
 		start, end := m.Edges[i], m.Edges[i+1]
-		overlap := float64(min(to, end) - max(from, start))
+		overlap := float64(m.share.length(max(from, start), min(to, end)))
+		if overlap == 0 {
+			continue
+		}
 		share := amount * (overlap / float64(to-from))
 		m.meters[i] += overlap / float64(end-start)
 		m.device.add(i, share)

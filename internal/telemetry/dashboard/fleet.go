@@ -148,7 +148,7 @@ func (l *loader) combinedLines(ctx context.Context, c *Content, source PanelSour
 	for _, r := range ranked[:min(len(ranked), cmp.Or(source.Limit, defaultRanked))] {
 		if channel, ok := f.fleet.Channel(r.Name); ok {
 			if f.target == "" {
-				l.latest[r.Name] = &r.Last // the value by which it was ranked
+				l.latest[channel] = &r.Last // the value by which it was ranked
 			}
 			origin := shortName(channel.Owner())
 			lines = append(lines, Line{Source: r.Source, Origin: origin, label: source.Label, ofMany: true, channel: channel})

@@ -51,7 +51,7 @@ func (s *Service) linkView(ctx context.Context, org auth.OrgID, l Link, address,
 	if err != nil {
 		return nil, withoutReason(err)
 	}
-	c.group = l.Group
+	c.limitTo(l)
 	d, err := s.stored(ctx, c, l.Dashboard)
 	if err != nil {
 		return nil, withoutReason(err)

@@ -62,7 +62,7 @@ func (c *Content) notePast(format string, args ...any) {
 type loader struct {
 	*View
 	period    *Period // nil: only the latest values
-	latest    map[tsdb.Name]*tsdb.Point
+	latest    map[history.Channel]*tsdb.Point
 	fleets    map[PanelSource]*fleetChannel
 	exchanges map[string]map[string][]MeterExchange // by channel and source
 	plotUntil time.Time                             // see plotTime
@@ -99,7 +99,7 @@ func (s *Service) Warnings(ctx context.Context, a iam.Actor, org auth.OrgID, def
 }
 
 func (v *View) newLoader(p *Period) *loader {
-	l := &loader{View: v, period: p, latest: map[tsdb.Name]*tsdb.Point{}, fleets: map[PanelSource]*fleetChannel{}}
+	l := &loader{View: v, period: p, latest: map[history.Channel]*tsdb.Point{}, fleets: map[PanelSource]*fleetChannel{}}
 	l.exchanges = map[string]map[string][]MeterExchange{}
 	l.plotUntil = time.Now().Add(plotTime)
 	return l
@@ -189,7 +189,7 @@ func (s PanelSource) scope() string {
 
 // last returns the latest reading of a channel, or nil.
 func (l *loader) last(ctx context.Context, c history.Channel) (*tsdb.Point, error) {
-	if p, ok := l.latest[c.Name]; ok {
+	if p, ok := l.latest[c]; ok {
 		return p, nil
 	}
 	p, err := c.Last(ctx)
@@ -205,7 +205,7 @@ func (l *loader) last(ctx context.Context, c history.Channel) (*tsdb.Point, erro
 			p = &kept[0]
 		}
 	}
-	l.latest[c.Name] = p
+	l.latest[c] = p
 	return p, nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
@@ -27,7 +28,8 @@ const (
 	selectExchanges = `SELECT x.id, x.source, x.channel, x.exchanged_at, x.old_reading, x.new_reading FROM meter_exchange x WHERE x.org = $1 AND `
 )
 
-// A MeterExchange is the owner's statement that the meter behind a channel was replaced. It changes no reading.
+// A MeterExchange is the owner's statement that the meter behind a channel was replaced. It changes no reading, and stays
+// with the history if the device is deleted.
 type MeterExchange struct {
 	ID      string
 	Source  string // a device as TYPE:ID, or a topic
@@ -100,13 +102,27 @@ func (s *Service) CreateExchange(ctx context.Context, a iam.Actor, org auth.OrgI
 		return x, noChannel
 	}
 	x.ID, x.Time = newID(), x.Time.UTC().Truncate(time.Millisecond)
+	tenures, err := reader.Tenures(ctx)
+	if err != nil {
+		return x, err
+	}
+	if tenures.Hides(x.Source, x.Time.UnixMilli()) {
+		return x, errs.E(errs.Denied, "time: %s belonged to another customer then; ask somebody whose rights are not limited", x.Source)
+	}
+	var deleted bool
+	x.Source, deleted, err = s.storedSource(ctx, org, x.Source)
+	if err != nil {
+		return x, err
+	}
 	err = s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
-		var typ, id *string // NULL for a topic
+		var typ, id *string // NULL for a topic or a former name
 		refusal := reach.All()
-		if reader.Table.IsDevice(x.Source) {
+		if _, former := mapping.CutFormer(x.Source); reader.Table.IsDevice(x.Source) && !former {
 			name := deviceName(x.Source)
 			typ, id = &name.Type, &name.ID
-			_, refusal = reach.Device(ctx, tx, name.Type, name.ID)
+		}
+		if typ != nil && !deleted {
+			_, refusal = reach.Device(ctx, tx, *typ, *id)
 		}
 		if refusal != nil {
 			return refusal
@@ -126,6 +142,28 @@ func (s *Service) CreateExchange(ctx context.Context, a iam.Actor, org auth.OrgI
 		return a.Record(ctx, tx, org, "meter_exchange.create", x.Source, x.auditDetails())
 	})
 	return x, err
+}
+
+// storedSource returns the name that a source's history has now, and whether that is of a deleted device.
+func (s *Service) storedSource(ctx context.Context, org auth.OrgID, name string) (stored string, deleted bool, err error) {
+	lineages, err := s.Devices.Lineages(ctx, org)
+	if err != nil {
+		return "", false, err
+	}
+	source, _ := mapping.CutFormer(name)
+	if t, deleted := lineages.Of(source).Named(name); deleted {
+		return t.Name(), true, nil
+	}
+	return name, false, nil
+}
+
+// setAsideExchanges is a devices.SetAside.
+func setAsideExchanges(ctx context.Context, tx *store.Tx, org auth.OrgID, name string, t records.Tombstone) error {
+	if t.Erased {
+		return store.Exec(ctx, tx, `DELETE FROM meter_exchange WHERE org = $1 AND source = $2`, org, name)
+	}
+	const rename = `UPDATE meter_exchange SET source = $3, type = NULL, device = NULL WHERE org = $1 AND source = $2`
+	return store.Exec(ctx, tx, rename, org, name, t.FormerName())
 }
 
 // checkOtherExchanges refuses one exchange too many, and one that is stated twice, which would shift the readings twice.
@@ -160,6 +198,7 @@ func (s *Service) reachedExchanges(ctx context.Context, a iam.Actor, reader *his
 			var within string
 			within, q.Args = reach.Where("d", q.Args)
 			q.Where = append(q.Where, `EXISTS (`+records.DeviceNames+`AND d.type = x.type AND d.id = x.device AND `+within+`)`)
+			q.Where = append(q.Where, `x.exchanged_at >= `+reach.SinceSQL(&q, "x.source", records.HandoverDate))
 		}
 	}
 	return q, nil
@@ -178,6 +217,10 @@ func (s *Service) Exchanges(ctx context.Context, a iam.Actor, org auth.OrgID, so
 	}
 	if source != "" {
 		source, err = reader.Source(ctx, source)
+		if err != nil {
+			return nil, "", err
+		}
+		source, _, err = s.storedSource(ctx, org, source)
 		if err != nil {
 			return nil, "", err
 		}
@@ -201,7 +244,21 @@ func (s *Service) Exchanges(ctx context.Context, a iam.Actor, org auth.OrgID, so
 	all, next := iam.Cut(all, size, func(x MeterExchange) string {
 		return iam.Cursor(list, x.Source, x.Channel, strconv.FormatInt(x.Time.UnixMicro(), 10))
 	})
-	return all, next, nil
+	return all, next, s.giveFormerNames(ctx, org, all)
+}
+
+// giveFormerNames names deleted devices as an export names their readings.
+func (s *Service) giveFormerNames(ctx context.Context, org auth.OrgID, all []MeterExchange) error {
+	lineages, err := s.Devices.Lineages(ctx, org)
+	if err != nil {
+		return err
+	}
+	for i, x := range all {
+		if t, deleted := lineages.Of(x.Source).Named(x.Source); deleted {
+			all[i].Source = t.FormerName()
+		}
+	}
+	return nil
 }
 
 // DeleteExchange withdraws a statement. It takes the same rights as CreateExchange.

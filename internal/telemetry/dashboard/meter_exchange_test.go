@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 func TestAStatedExchangeReplacesTheGuess(t *testing.T) {
@@ -58,5 +60,34 @@ func TestExchangesStayWithinGroups(t *testing.T) {
 
 	w.check(w.Devices.DeleteDevice(ctx, w.owner, w.org, "fridge", "cold-2"))
 	w.fridge("cold-2")
-	w.equal(sources(viewer), "[fridge:cold-3]")
+	w.check(w.Devices.ChangeGroupDevices(ctx, w.owner, w.org, "acme", []records.DeviceName{{Type: "fridge", ID: "cold-2"}}, nil))
+	former := must(w.Devices.Lineages(ctx, w.org)).Of("fridge:cold-2").Last().FormerName()
+	w.equal(sources(viewer), "["+former+" fridge:cold-3]")
+	ofSuccessor, _, err := w.Exchanges(ctx, acme, w.org, "", iam.Page{})
+	w.equal([]any{len(ofSuccessor), err}, "[0 <nil>]")
+}
+
+func TestExchangesStayWithTheHistory(t *testing.T) {
+	w, ctx := newWorld(t), t.Context()
+	w.threeDays("cold-2", "kwh", 2130, 1300, 999)
+	x := MeterExchange{Source: "cold-2", Channel: "kwh", Time: meterStart.Add(37 * time.Hour), OldReading: 2167.4, NewReading: 3467.4}
+	must(w.CreateExchange(ctx, w.owner, w.org, x))
+	applies := func(device string) {
+		t.Helper()
+		days := w.daysOf(PanelSource{Device: device, Channel: "kwh"})
+		w.equal(strings.HasPrefix(days, "[24 24 24] [false false false]"), "true")
+	}
+	w.check(w.Devices.DeleteDevice(ctx, w.owner, w.org, "fridge", "cold-2"))
+	applies("fridge:cold-2")
+	_, _, err := w.Devices.ReplaceDevice(ctx, w.owner, records.Device{Org: w.org, Type: "fridge", ID: "cold-2"}, secret.String{})
+	w.check(err)
+	applies("fridge:cold-2")
+
+	w.check(w.Devices.DeleteDevice(ctx, w.owner, w.org, "fridge", "cold-2"))
+	w.fridge("cold-2")
+	former := must(w.Devices.Lineages(ctx, w.org)).Of("fridge:cold-2").Last().FormerName()
+	applies(former)
+	must(w.Devices.BeginErasure(ctx, w.owner, w.org, "fridge", deviceName(former).ID))
+	left, _, err := w.Exchanges(ctx, w.owner, w.org, "", iam.Page{})
+	w.equal([]any{len(left), err}, "[0 <nil>]")
 }

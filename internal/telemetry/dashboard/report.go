@@ -69,7 +69,7 @@ func (s *Service) Report(ctx context.Context, a iam.Actor, org auth.OrgID, q Rep
 	if err != nil {
 		return Report{}, err
 	}
-	c.where = q.Where
+	c.limitToCondition(q.Where)
 	d, err := s.stored(ctx, c, q.Dashboard)
 	if err != nil {
 		return Report{}, err

@@ -36,6 +36,10 @@ func (r *reporter) readAlarms(ctx context.Context, hides func(*devices.Facts) bo
 	if err != nil {
 		return nil, err
 	}
+	all, err = r.ofOwnPeriods(ctx, all)
+	if err != nil {
+		return nil, err
+	}
 	all, err = r.withoutHidden(ctx, all, hides)
 	if err != nil {
 		return nil, err

@@ -97,7 +97,11 @@ func (l *loader) alarmSources(ctx context.Context, c *Content) (func(string) boo
 		if err != nil {
 			return nil, err
 		}
-		for _, s := range found {
+		present, err := history.WithoutHandedOver(ctx, found)
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range present {
 			named[s.Name] = true
 		}
 		if len(found) <= MaxDevices {
@@ -107,7 +111,11 @@ func (l *loader) alarmSources(ctx context.Context, c *Content) (func(string) boo
 		if err != nil {
 			return nil, err
 		}
-		others = append(others, fleet.Has)
+		hasAt, err := fleet.HasAt(ctx)
+		if err != nil {
+			return nil, err
+		}
+		others = append(others, func(name string) bool { return hasAt(name, l.s.Now()) })
 	}
 	return func(name string) bool {
 		return named[name] || slices.ContainsFunc(others, func(has func(string) bool) bool { return has(name) })
@@ -120,6 +128,10 @@ func (l *loader) fillRows(ctx context.Context, c *Content) error {
 	listed := map[string]bool{}
 	for _, source := range c.orAll() {
 		found, err := l.rowSources(ctx, c, source)
+		if err != nil {
+			return err
+		}
+		found, err = history.WithoutHandedOver(ctx, found) // a row shows a device as it is now
 		if err != nil {
 			return err
 		}

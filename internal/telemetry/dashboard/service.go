@@ -50,6 +50,9 @@ type Service struct {
 func New(c Config) *Service {
 	s := &Service{Config: c, reportBytes: maxReportBytes, summaryTime: maxSummaryTime}
 	c.Devices.AddGroupUse(devices.GroupUse{Noun: "dashboard link", Query: `SELECT '' FROM dashboard_link WHERE org = $1 AND group_id = $2`})
+	c.Devices.OnSetAside(setAsideExchanges)
+	c.Devices.OnHandover(noteDeviceLinks)
+	c.Devices.OnHandover(noteOpenLinks)
 	s.listen()
 	return s
 }

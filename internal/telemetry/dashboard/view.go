@@ -30,7 +30,7 @@ type View struct {
 
 	s        *Service
 	caller   *caller
-	channels map[string][]history.Channel // by source, as far as they were read
+	channels map[history.Source][]history.Channel // as far as they were read
 }
 
 // Recording reports whether the organisation's history is on.
@@ -113,7 +113,7 @@ func noDevice(device, typ string) error {
 }
 
 func (s *Service) view(ctx context.Context, c *caller, d Dashboard, device string) (*View, error) {
-	v := &View{Dashboard: d, s: s, caller: c, channels: map[string][]history.Channel{}}
+	v := &View{Dashboard: d, s: s, caller: c, channels: map[history.Source][]history.Channel{}}
 	typ := d.Definition.Type
 	if typ == "" {
 		return v, nil
@@ -163,12 +163,12 @@ func SortSources(all []history.Source) {
 
 // channelsOf returns the sorted channels of a source.
 func (v *View) channelsOf(ctx context.Context, source history.Source) ([]history.Channel, error) {
-	if all, ok := v.channels[source.Name]; ok {
+	if all, ok := v.channels[source]; ok {
 		return all, nil
 	}
 	all, err := source.Channels(ctx)
 	if err == nil {
-		v.channels[source.Name] = all
+		v.channels[source] = all
 	}
 	return all, err
 }

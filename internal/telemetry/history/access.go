@@ -26,11 +26,20 @@ type Reader struct {
 	actor    iam.Actor
 	reach    devices.Reach
 	noTopics error // why the caller may not see topics that belong to no device
+
+	viewer     devices.Viewer // whose periods it has of devices that were handed over
+	withFormer bool           // it also reaches the devices that the caller's groups have handed over
+	chosenFrom *Reader        // of a Reader from choosing
 }
 
 // Reader admits whoever may receive the organisation's events, for the devices that right covers.
 func (s *Service) Reader(ctx context.Context, a iam.Actor, org auth.OrgID) (*Reader, error) {
-	return s.reader(ctx, a, org, rbac.EventReceive, rbac.CommandReceive)
+	r, err := s.reader(ctx, a, org, rbac.EventReceive, rbac.CommandReceive)
+	if err != nil {
+		return nil, err
+	}
+	r.withFormer = true
+	return r, nil
 }
 
 // reader requires p. Topics without a device belong to no group and carry commands too, so for
@@ -44,7 +53,7 @@ func (s *Service) reader(ctx context.Context, a iam.Actor, org auth.OrgID, p, fo
 	if err != nil {
 		return nil, err
 	}
-	r := &Reader{Settings: all[org], s: s, org: org, actor: a, reach: reach, noTopics: reach.All()}
+	r := &Reader{Settings: all[org], s: s, org: org, actor: a, reach: reach, noTopics: reach.All(), viewer: reach.Viewer()}
 	if r.noTopics == nil && !r.Devices {
 		r.noTopics = s.Access.May(ctx, a, org, forTopics, rbac.WholeOrg)
 	}
@@ -67,10 +76,18 @@ func (s *Service) mayManage(ctx context.Context, a iam.Actor, org auth.OrgID) er
 	return s.Access.May(ctx, a, org, rbac.EventReceive, rbac.WholeOrg)
 }
 
+// within returns the condition that the device d is within reach, as Reach.Where does.
+func (r *Reader) within(args []any) (string, []any) {
+	if r.withFormer {
+		return r.reach.PastWhere("d", args)
+	}
+	return r.reach.Where("d", args)
+}
+
 // devices returns the devices within reach that have an ID.
 func (r *Reader) devices(ctx context.Context, id string) (all []string, err error) {
 	query, args := records.DeviceNames+`AND d.id = $2 AND `, []any{r.org, id}
-	where, args := r.reach.Where("d", args)
+	where, args := r.within(args)
 	all, err = store.Column[string](store.ForOrg(ctx, string(r.org)), r.s.DB, query+where, args...)
 	slices.Sort(all)
 	return all, err
@@ -89,7 +106,7 @@ func (r *Reader) Source(ctx context.Context, name string) (string, error) {
 		return name, nil
 	}
 	// A topic of that name comes first, if it has a history.
-	recorded, err := r.s.Store.Names(ctx, r.org, name)
+	recorded, err := r.store().Names(ctx, r.org, name)
 	if err != nil || len(recorded) > 0 {
 		return name, err
 	}
@@ -124,7 +141,7 @@ func (r *Reader) device(ctx context.Context, name string) (string, error) {
 		}
 	}
 	if (isTyped || isID) && r.All() == nil { // the history of a deleted device stays
-		if names, err := r.s.Store.Names(ctx, r.org, name); err != nil || len(names) > 0 {
+		if names, err := r.store().Names(ctx, r.org, name); err != nil || len(names) > 0 {
 			return name, err
 		}
 	}
@@ -147,7 +164,7 @@ func (r *Reader) Channels(ctx context.Context, source string) (all []Channel, er
 	if err != nil {
 		return nil, err
 	}
-	names, err := r.s.Store.Names(ctx, r.org, source)
+	names, err := r.store().Names(ctx, r.org, source)
 	for _, name := range names {
 		all = append(all, Channel{name, r})
 	}
@@ -175,6 +192,6 @@ func (r *Reader) Channel(ctx context.Context, source, name string) (Channel, err
 
 // Read calls fn with the channel's data, unless it was deleted meanwhile.
 func (c Channel) Read(ctx context.Context, fn func(tsdb.View) error) error {
-	_, err := c.r.s.Store.Read(ctx, c.r.org, c.Name, fn)
+	_, err := c.r.store().Read(ctx, c.r.org, c.Name, fn)
 	return err
 }

@@ -28,6 +28,18 @@ func (r *Reader) Fleet(ctx context.Context, s selector.Selector) (Fleet, error) 
 	if err != nil {
 		return Fleet{}, err
 	}
+	groups := r.reach.Groups()
+	if s.Group != "" {
+		groups = []string{s.Group}
+		r = r.choosing(groups)
+	}
+	if len(groups) > 0 { // the first set has their members
+		former, err := r.s.Devices.Former(ctx, r.org, groups...)
+		if err != nil {
+			return Fleet{}, err
+		}
+		m.Within[0] = append(m.Within[0], former)
+	}
 	return r.fleetMatching(ctx, m)
 }
 
@@ -70,9 +82,9 @@ func (f Fleet) Channel(name tsdb.Name) (Channel, bool) {
 // Latest is tsdb.Store.Latest for the fleet.
 func (f Fleet) Latest(ctx context.Context, channel string, fn func([]tsdb.Latest) error) error {
 	if f.few != nil {
-		return tsdb.LatestOf(ctx, f.r.s.Store, f.r.org, f.few, channel, fn)
+		return tsdb.LatestOf(ctx, f.r.store(), f.r.org, f.few, channel, fn)
 	}
-	return f.r.s.Store.Latest(ctx, f.r.org, channel, func(some []tsdb.Latest) error {
+	return f.r.store().Latest(ctx, f.r.org, channel, func(some []tsdb.Latest) error {
 		return fn(slices.DeleteFunc(some, func(l tsdb.Latest) bool { return !f.Has(l.Source) }))
 	})
 }
@@ -80,13 +92,13 @@ func (f Fleet) Latest(ctx context.Context, channel string, fn func([]tsdb.Latest
 // Scan is tsdb.Store.Scan for the fleet.
 func (f Fleet) Scan(ctx context.Context, r tsdb.Range, fn func(tsdb.Name, []tsdb.Point) error) error {
 	if f.few != nil {
-		return tsdb.ScanOf(ctx, f.r.s.Store, f.r.org, f.few, r, fn)
+		return tsdb.ScanOf(ctx, f.r.store(), f.r.org, f.few, r, fn)
 	}
 	if f.has != nil {
 		wants := r.Wants
 		r.Wants = func(source string) bool { return f.has(source) && (wants == nil || wants(source)) }
 	}
-	return f.r.s.Store.Scan(ctx, f.r.org, r, fn)
+	return f.r.store().Scan(ctx, f.r.org, r, fn)
 }
 
 // Each calls fn with every channel of the fleet. Unless that is small, it reads the names of all the organisation's channels.
@@ -97,7 +109,7 @@ func (f Fleet) Each(ctx context.Context, fn func(Channel)) error {
 		}
 		return nil
 	}
-	return f.r.s.Store.EachName(ctx, f.r.org, func(some []tsdb.Name) error {
+	return f.r.store().EachName(ctx, f.r.org, func(some []tsdb.Name) error {
 		for _, name := range some {
 			if c, ok := f.Channel(name); ok {
 				fn(c)

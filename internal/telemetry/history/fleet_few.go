@@ -24,7 +24,7 @@ func (f Fleet) Only(ctx context.Context, sources []string) (Fleet, error) {
 			continue
 		}
 		chosen[source] = true
-		names, err := f.r.s.Store.Names(ctx, f.r.org, source)
+		names, err := f.r.store().Names(ctx, f.r.org, source)
 		if err != nil {
 			return Fleet{}, err
 		}

@@ -97,6 +97,7 @@ func New(c Config) *Service {
 		exports: &fairqueue.Queue{Total: 32, PerOrg: 8}, watcher: noWatcher{}, backfillDue: background.NewSignal(),
 		lateDue: background.NewSignal(), conversionDue: background.NewSignal()}
 	c.Devices.Watch(deviceWatcher{s})
+	c.Devices.SetHasReadings(hasReadings(deviceStore{c.Store, c.Devices}))
 	s.Store = flushingStore{deviceStore{c.Store, c.Devices}, s.flushBuffers}
 	s.Mapper = mapper.New(mapper.Config{DB: c.DB, Devices: c.Devices, Engine: c.Engine, Log: c.Log, Sighted: c.Sighted, Meanings: s.Meanings})
 	return s

@@ -264,7 +264,7 @@ func (r *Reader) resolve(ctx context.Context, rows []reading.Row) ([]tsdb.Readin
 		readings[i] = tsdb.Reading{Name: tsdb.Name{Source: source, Channel: v.Channel},
 			Time: v.Time, Nanos: v.Nanos, Value: v.Number, Residue: v.Residue, Text: v.Text}
 	}
-	return readings, nil
+	return readings, r.checkOwnTimes(ctx, readings)
 }
 
 // chargeImport refuses readings that an import's audit record does not cover, and counts the

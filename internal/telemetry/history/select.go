@@ -45,7 +45,7 @@ func (s Source) Device() (name records.DeviceName, ok bool) {
 
 // Channels returns the source's sorted channels.
 func (s Source) Channels(ctx context.Context) ([]Channel, error) {
-	names, err := s.r.s.Store.Names(ctx, s.r.org, s.Name)
+	names, err := s.r.store().Names(ctx, s.r.org, s.Name)
 	all := make([]Channel, len(names))
 	for i, name := range names {
 		all[i] = Channel{name, s.r}
@@ -55,6 +55,10 @@ func (s Source) Channels(ctx context.Context) ([]Channel, error) {
 
 // Select returns up to limit sources within reach, by type and id.
 func (r *Reader) Select(ctx context.Context, x Selection, limit int) ([]Source, error) {
+	return r.choosing(x.Groups).selectSources(ctx, x, limit)
+}
+
+func (r *Reader) selectSources(ctx context.Context, x Selection, limit int) ([]Source, error) {
 	if x.Where != "" {
 		return r.selectWhere(ctx, x, limit)
 	}
@@ -87,9 +91,9 @@ func (r *Reader) Select(ctx context.Context, x Selection, limit int) ([]Source, 
 		q.And("d.type = %s", x.Type)
 	}
 	for _, group := range x.Groups {
-		q.Where = append(q.Where, `(d.type, d.id) IN (`+records.ListedInAny(q.Arg(group))+`)`)
+		q.Where = append(q.Where, `(d.type, d.id) IN (`+records.ListedInAny(q.Arg(group))+` UNION `+records.HandedOverBy(&q, []string{group})+`)`)
 	}
-	within, args := r.reach.Where("d", q.Args)
+	within, args := r.within(q.Args)
 	conditions := strings.Join(append(q.Where, within), " AND ")
 	query := fmt.Sprintf("%sAND %s ORDER BY d.type, d.id LIMIT %d", records.DeviceNames, conditions, limit)
 	var all []Source
@@ -109,7 +113,7 @@ func (r *Reader) selectWhere(ctx context.Context, x Selection, limit int) ([]Sou
 		return nil, err
 	}
 	if x.Source != "" {
-		named, err := r.Select(ctx, Selection{Source: x.Source}, 1)
+		named, err := r.selectSources(ctx, Selection{Source: x.Source}, 1)
 		return slices.DeleteFunc(named, func(s Source) bool { return !m.Has(s.Name) }), err
 	}
 	smallest := slices.MinFunc(m.Within, func(a, b nameset.Union) int { return a.MaxLen() - b.MaxLen() })
@@ -146,7 +150,7 @@ func (f *firstNames) add(name string) {
 // matcher returns the devices within reach that a Selection without a Source chooses. As in Select,
 // a group need neither exist nor be the caller's own.
 func (r *Reader) matcher(ctx context.Context, x Selection) (devices.Matcher, error) {
-	m, err := r.s.Devices.Matcher(ctx, r.reach, selector.Selector{})
+	m, err := r.s.Devices.PastMatcher(ctx, r.reach)
 	if err != nil {
 		return m, err
 	}
@@ -161,7 +165,11 @@ func (r *Reader) matcher(ctx context.Context, x Selection) (devices.Matcher, err
 		case err != nil:
 			return m, err
 		}
-		m.Within = append(m.Within, members.Within...)
+		former, err := r.s.Devices.Former(ctx, r.org, group)
+		if err != nil {
+			return m, err
+		}
+		m.Within = append(m.Within, append(members.Within[0], former))
 	}
 	if x.Where == "" {
 		return m, nil
@@ -185,11 +193,14 @@ func (r *Reader) DevicesOf(ctx context.Context, x Selection) (Fleet, error) {
 	if err != nil {
 		return Fleet{}, err
 	}
-	return r.fleetMatching(ctx, m)
+	return r.choosing(x.Groups).fleetMatching(ctx, m)
 }
 
-// FleetOf returns the fleet of some sources from r's Select.
+// FleetOf returns the fleet of some sources from one call of r's Select.
 func (r *Reader) FleetOf(ctx context.Context, sources []Source) (Fleet, error) {
+	if len(sources) > 0 && sources[0].r.chosenFrom == r {
+		r = sources[0].r
+	}
 	var names []string
 	for _, s := range sources {
 		if s.r == r {
@@ -208,7 +219,7 @@ func (r *Reader) Topics(ctx context.Context, limit int) (topics []string, more b
 		return nil, false, nil
 	}
 	first, seen := firstNames{limit: limit + 1}, 0
-	err = r.s.Store.EachName(ctx, r.org, func(some []tsdb.Name) error {
+	err = r.store().EachName(ctx, r.org, func(some []tsdb.Name) error {
 		for _, name := range some {
 			if first.wants(name.Source) && !r.Table.IsDevice(name.Source) {
 				first.add(name.Source)

@@ -55,6 +55,8 @@ PATCH /devices/pump/p1/shadows/net:wifi {"desired": {"key": "PlantedPassword"}}
 PUT /devices/pump/p1/location {"latitude": 59.3, "longitude": 18.1}
 POST /groups {"id": "hall", "description": "The hall"}
 PATCH /groups/hall/devices {"add": [{"type": "pump", "id": "p1"}]}
+POST /groups {"id": "shed"}
+POST /devices/pump/p1/handovers {"to": "hall", "from": ["shed"], "date": "2025-01-01T00:00:00Z"}
 PATCH /groups/hall/desired-state {"desired": {"mode": "eco"}}
 PUT /roles/fitter {"description": "Fits", "permissions": ["device:read"]}
 PUT /teams/night {"role": "fitter", "limited": true, "groups": ["hall"]}

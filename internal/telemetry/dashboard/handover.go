@@ -1,0 +1,132 @@
+package dashboard
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/alarm"
+)
+
+// This file has what dashboards do about devices that were handed over. For most panels the history hides the other
+// customers' periods. A counter is judged on all its readings, as it is for the owner, and what it has counted between two
+// readings is then divided by time. So the customers' parts add up to the whole, also across an exchange of the meter.
+
+// A meterShare is the time of one meter that a panel counts.
+type meterShare struct {
+	periods devices.Periods
+	partly  bool // otherwise it is all the time
+}
+
+func (s meterSource) shareOf(source string) meterShare {
+	periods, partly := s.tenures.Of(source)
+	return meterShare{periods, partly}
+}
+
+// length returns how much of the time from one moment to another is in the share.
+func (s meterShare) length(from, to int64) (total int64) {
+	if !s.partly {
+		return to - from
+	}
+	for _, p := range s.periods {
+		total += max(min(to, p.To)-max(from, p.From), 0)
+	}
+	return total
+}
+
+// lacks reports whether none of a time is in the share.
+func (s meterShare) lacks(from, to int64) bool { return s.partly && !s.periods.Overlap(from, to) }
+
+// hasAll reports whether all of a time is in the share.
+func (s meterShare) hasAll(from, to int64) bool { return s.length(from, to) == to-from }
+
+// overlaps reports whether two shares have some of a time in common.
+func (s meterShare) overlaps(other meterShare, from, to int64) bool {
+	if !s.partly {
+		return !other.lacks(from, to)
+	}
+	return slices.ContainsFunc(s.periods, func(p devices.Period) bool { return other.length(max(p.From, from), min(p.To, to)) > 0 })
+}
+
+// countsToo reports whether a source also counts some of the time that m counts of the meter which it has just read.
+func (m *measurement) countsToo(other meterSource, meter string) bool {
+	return other.fleet.Has(meter) && m.share.overlaps(other.shareOf(meter), m.from(), m.to())
+}
+
+// limitTo narrows what a caller sees to the customer of a link. One for a device stays with the customer who had that when it was made.
+func (c *caller) limitTo(l Link) {
+	c.group = l.Group
+	switch {
+	case l.Group != "":
+		c.reader = c.reader.ForGroup(l.Group)
+	case l.Device != "":
+		c.reader = c.reader.AsOf(l.Created)
+	}
+}
+
+// limitToCondition narrows what a caller sees to a report's recipient. A condition is about the devices as they are
+// today, so a recipient who has no groups gets only their present customers' periods.
+func (c *caller) limitToCondition(where string) {
+	c.where = where
+	if where != "" && !c.reader.Limited() {
+		c.reader = c.reader.ForPresentCustomers()
+	}
+}
+
+// ofOwnPeriods returns the alarms that were raised while one of a report's fleets had their devices.
+func (r *reporter) ofOwnPeriods(ctx context.Context, all []alarm.Alarm) (own []alarm.Alarm, _ error) {
+	isOwn := make([]bool, len(all))
+	for _, fleet := range r.fleets {
+		hasAt, err := fleet.HasAt(ctx)
+		if err != nil {
+			return nil, err
+		}
+		for i, a := range all {
+			isOwn[i] = isOwn[i] || hasAt(a.Source, a.Raised)
+		}
+	}
+	for i, a := range all {
+		if isOwn[i] {
+			own = append(own, a)
+		}
+	}
+	return own, nil
+}
+
+// noteDeviceLinks is a devices.HandoverHook. See limitTo.
+func noteDeviceLinks(ctx context.Context, tx *store.Tx, org auth.OrgID, h records.Handover) (string, error) {
+	const q = `SELECT COUNT(*) FROM dashboard_link WHERE org = $1 AND device = $2 AND COALESCE(group_id, '') = ''`
+	n, err := store.Value[int](ctx, tx, q, org, h.Source)
+	if err != nil || n == 0 {
+		return "", err
+	}
+	return fmt.Sprintf("The links for this device (%d) stay with the earlier periods. Make a new one for the next customer.", n), nil
+}
+
+// noteOpenLinks is a devices.HandoverHook. A link without a group or a device belongs to no customer, so only the owner can end it.
+func noteOpenLinks(ctx context.Context, tx *store.Tx, org auth.OrgID, h records.Handover) (string, error) {
+	const withOpenLink = `d.id IN (SELECT dashboard FROM dashboard_link WHERE org = $1 AND COALESCE(group_id, '') = '' AND COALESCE(device, '') = '')`
+	all, err := readDashboards(ctx, tx, org, withOpenLink)
+	if err != nil {
+		return "", err
+	}
+	device := records.SplitName(h.Source)
+	namesDevice := func(s PanelSource) bool { return s.Group == "" && (s.Device == h.Source || s.Device == device.ID) }
+	var names []string
+	for _, d := range all {
+		if slices.ContainsFunc(d.Definition.Panels, func(p Panel) bool { return slices.ContainsFunc(p.Sources, namesDevice) }) {
+			names = append(names, safetext.Quote(d.Definition.Name))
+		}
+	}
+	if len(names) == 0 {
+		return "", nil
+	}
+	const format = "These dashboards name the device, and have links without a group, which show both customers' periods: %s. Revoke those that a customer has."
+	return fmt.Sprintf(format, safetext.Ellipsis(strings.Join(names, ", "), 300)), nil
+}

@@ -1,0 +1,182 @@
+package tsdb
+
+import "slices"
+
+// Within returns a view that has only some periods of v, which must be in order and must not overlap.
+//
+// Where single readings have expired, a stored aggregate that the border of a period divides counts whole, on the
+// side that has most of it. That is the rule of Aggregate, so the views of adjoining periods add up to v.
+func Within(v View, periods []Span) View {
+	w := withinView{v: v}
+	for _, p := range periods {
+		p.From, p.To = clamp(p.From, p.To)
+		w.periods = append(w.periods, p)
+	}
+	return w
+}
+
+type withinView struct {
+	v       View
+	periods []Span
+}
+
+func (w withinView) has(at int64) bool {
+	return slices.ContainsFunc(w.periods, func(p Span) bool { return p.From <= at && at < p.To })
+}
+
+// cut returns the parts of the periods from one time to before another.
+func (w withinView) cut(from, to int64) (parts []Span) {
+	for _, p := range w.periods {
+		p.From, p.To = max(p.From, from), min(p.To, to)
+		if p.From < p.To {
+			parts = append(parts, p)
+		}
+	}
+	return parts
+}
+
+// Readings implements View.
+func (w withinView) Readings(from, to int64, fn func([]Point) error) error {
+	for _, p := range w.cut(from, to) {
+		if err := w.v.Readings(p.From, p.To, fn); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Last implements View.
+func (w withinView) Last() (last Point, ok bool, err error) {
+	latest, ok, err := w.v.Last()
+	if err != nil || !ok || w.has(latest.Time) {
+		return latest, ok, err
+	}
+	keep := func(points []Point) error {
+		if len(points) > 0 {
+			last = points[len(points)-1]
+		}
+		return nil
+	}
+	for _, p := range slices.Backward(w.cut(0, latest.Time)) {
+		for end, length := p.To, int64(minute); end > p.From; end, length = end-length, 8*length {
+			if err := w.v.Readings(max(end-length, p.From), end, keep); err != nil || last.exists() {
+				return last, last.exists(), err
+			}
+		}
+	}
+	return Point{}, false, nil
+}
+
+// Live implements View.
+func (w withinView) Live() (Reading, bool, error) {
+	live, ok, err := w.v.Live()
+	if err != nil || !ok || !w.has(live.Time) || !w.has(live.Arrived) {
+		return Reading{}, false, err
+	}
+	return live, true, nil
+}
+
+// Aggregate implements View.
+func (w withinView) Aggregate(from, to int64, grid Grid, limit int) (all []Point, err error) {
+	cal, err := newCalendar(grid)
+	if err != nil {
+		return nil, err
+	}
+	from, to = clamp(from, to)
+	if from < to {
+		from, to = clamp(cal.periodOf(from).start, cal.periodOf(to-1).end)
+	}
+	for _, p := range w.cut(from, to) {
+		for _, piece := range cal.pieces(p) {
+			points, err := w.aggregatePiece(cal, piece, limit)
+			if err != nil {
+				return nil, err
+			}
+			all = cal.appendMerged(all, points)
+			if len(all) > limit {
+				return all, nil
+			}
+		}
+	}
+	before, err := w.numbersBefore(from, grid.Before)
+	if err != nil {
+		return nil, err
+	}
+	after, err := w.numbersFrom(to, grid.After)
+	return slices.Concat(before, all, after), err
+}
+
+// pieces divides a span into its whole periods, and the parts of those that its borders divide.
+func (c *calendar) pieces(p Span) (all []Span) {
+	if first := c.periodOf(p.From); first.start < p.From {
+		all = append(all, Span{p.From, min(first.end, p.To)})
+		p.From = all[0].To
+	}
+	if p.From == p.To {
+		return all
+	}
+	last := c.periodOf(p.To - 1)
+	if last.end == p.To || last.start == p.From || p.To == endOfTime {
+		return append(all, p)
+	}
+	return append(all, Span{p.From, last.start}, Span{last.start, p.To})
+}
+
+// aggregatePiece aggregates one of the results of pieces.
+func (w withinView) aggregatePiece(cal *calendar, p Span, limit int) ([]Point, error) {
+	grid := cal.Grid
+	grid.Before, grid.After = 0, 0
+	first := cal.periodOf(p.From)
+	if isWhole := first.start == p.From && first.end <= p.To; isWhole {
+		return w.v.Aggregate(p.From, p.To, grid, limit)
+	}
+	grid.Step, grid.Origin, grid.Cut, grid.Zone = p.To-p.From, p.From, 0, ""
+	points, err := w.v.Aggregate(p.From, p.To, grid, limit)
+	if len(points) > 0 && !grid.Latest {
+		points[0].Time = first.start
+	}
+	return points, err
+}
+
+// appendMerged appends later points, of which the first may be in the same period as the last so far.
+func (c *calendar) appendMerged(all, later []Point) []Point {
+	n := len(all)
+	if n == 0 || len(later) == 0 || c.periodOf(all[n-1].Time) != c.periodOf(later[0].Time) {
+		return append(all, later...)
+	}
+	if c.Latest {
+		return append(all[:n-1], later...)
+	}
+	all[n-1].add(later[0])
+	return append(all, later[1:]...)
+}
+
+// numbersBefore returns up to n numbers before a time, as Grid.Before does.
+func (w withinView) numbersBefore(at int64, n int) (found []Point, _ error) {
+	for _, p := range slices.Backward(w.cut(0, at)) {
+		if len(found) >= n {
+			break
+		}
+		points, err := w.v.Aggregate(p.To, p.To, Grid{Step: 1, Before: n - len(found)}, n)
+		if err != nil {
+			return nil, err
+		}
+		found = slices.Concat(between(points, p.From, p.To), found)
+	}
+	return found, nil
+}
+
+// numbersFrom returns up to n numbers from a time on, as Grid.After does.
+func (w withinView) numbersFrom(at int64, n int) (found []Point, _ error) {
+	for _, p := range w.cut(at, endOfTime) {
+		if len(found) >= n {
+			break
+		}
+		points, err := w.v.Aggregate(p.From, p.From, Grid{Step: 1, After: n - len(found)}, n)
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, between(points, p.From, p.To)...)
+	}
+	return found, nil
+}

@@ -1,0 +1,138 @@
+package privacy
+
+import (
+	"bytes"
+	"net/http"
+	"strings"
+	"testing"
+
+	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/test/framework/fixture"
+)
+
+// After a hand-over, neither customer sees the other's data by any way in, also after a crash, a restore and a move.
+func TestHandedOverDevice(t *testing.T) {
+	t.Parallel()
+	d := fixture.NewFleet(t)
+	apply(d, d.Org, `POST /groups {"id": "former"}
+		POST /groups {"id": "next"}`)
+	var owner, former, next keepmq.AppWithToken
+	createKeys := func() {
+		owner = createKey(d, d.Org, `{"role": "owner"}`)
+		former = createKey(d, d.Org, `{"role": "manager", "limited": true, "groups": ["former"]}`)
+		next = createKey(d, d.Org, `{"role": "manager", "limited": true, "groups": ["next"]}`)
+	}
+	createKeys()
+	everything := &mqtt.Subscribe{PacketID: 1, Subscriptions: []mqtt.Subscription{{Filter: "iot-2/type/+/id/+/evt/+/fmt/+", QoS: 1}}}
+	ofNext := fixture.Account{Client: "a:" + d.Org + ":next", User: next.Key, Password: next.Token}
+	session, _ := d.Raw(ofNext, mqtt.V5, false, mqtt.SessionNeverExpires)
+	session.Write(everything)
+	session.Next()
+	session.Close()
+
+	plantDevice(d)
+	apply(d, d.Org, `PATCH /groups/former/devices {"add": [{"type": "sensor", "id": "doomed"}]}`)
+	account := fixture.Account{Client: "d:" + d.Org + ":sensor:doomed", User: "use-token-auth", Password: d.Welcome.Device.Token}
+	device, _ := d.Raw(account, mqtt.V5, true, 0)
+	defer device.Close()
+	device.Write(&mqtt.Publish{PacketID: 1, QoS: 1, Retain: true, Topic: []byte("iot-2/evt/kept/fmt/json"), Payload: []byte(`{"note": "MarkerRetained"}`)})
+	device.Acknowledgement()
+	d.Recorded("doomed", "celsius", 1)
+	d.Typed("retained list", "kept")
+
+	request := keepmq.NewHandover{To: "next", NewCredentials: true}
+	d.API.Call(http.MethodPost, "/orgs", keepmq.NewOrg{ID: "other1"}, nil)
+	stranger := createKey(d, "other1", `{"role": "owner"}`)
+	for _, key := range []keepmq.AppWithToken{former, next, stranger, createKey(d, d.Org, `{"role": "owner", "permissions": ["device:read", "device:write", "group:write"]}`)} {
+		if _, err := d.ClientOf(key).HandOverDevice(t.Context(), d.Org, "sensor", "doomed", request); err == nil {
+			t.Fatalf("the key %s has handed the device over", key.Key)
+		}
+	}
+	d.Typed("device handover sensor:doomed --to next --new-credentials --dry-run", "queued commands are cancelled (1)")
+	if got := getWith(d, next, "devices/sensor/doomed"); !strings.HasPrefix(got, "404") {
+		t.Fatalf("the dry run has moved the device: %s", got)
+	}
+
+	request.Metadata, request.From = map[string]any{"tenant": nil}, []string{"former"}
+	result, err := d.ClientOf(owner).HandOverDevice(t.Context(), d.Org, "sensor", "doomed", request)
+	d.Must(err)
+	if _, ended := device.Next().(*mqtt.Disconnect); !ended {
+		t.Error("the connection with the old token goes on")
+	}
+	if _, answer, err := d.Ask(account, mqtt.V5, true, 0); err == nil && answer.Code == 0 {
+		t.Error("the old token is accepted")
+	}
+	d.Server.Kill()
+	d.Start()
+	d.Typed("device handover sensor:doomed --to next", "handed over already")
+
+	account.Password = result.Token
+	device, _ = d.Raw(account, mqtt.V5, true, 0)
+	defer device.Close()
+	device.Write(&mqtt.Publish{PacketID: 1, QoS: 1, Topic: []byte("iot-2/evt/fresh/fmt/json"), Payload: []byte(`{"celsius": 55.4321}`)})
+	d.Recorded("doomed", "celsius", 2)
+	d.Await("the next customer has an alarm of her own", func() bool { return strings.Contains(getWith(d, next, "alarms"), "55.4321") })
+	d.Await("the new event and connection are stored", func() bool {
+		return strings.Contains(getWith(d, next, "/api/v0002/device/types/sensor/devices/doomed/events"), "fresh") &&
+			strings.Count(getWith(d, owner, "devices/sensor/doomed/connection"), "Connected from") > 1
+	})
+	if log := getWith(d, next, "devices/sensor/doomed/connection"); strings.Count(log, "Connected from") > 1 {
+		t.Errorf("the former customer's connections are shown: %s", log)
+	}
+	session, _ = d.Raw(ofNext, mqtt.V5, false, 0)
+	defer session.Close()
+	if m, ok := session.Next().(*mqtt.Publish); !ok || !bytes.Contains(m.Topic, []byte("fresh")) {
+		t.Errorf("the session's first message is %+v", m)
+	}
+	for _, path := range []string{"commands", "/api/v0002/device/types/sensor/devices/doomed/diag/logs", "alarms?all=true"} {
+		if got := getWith(d, owner, path); !oldData.MatchString(got) {
+			t.Errorf("the owner has lost %s: %s", path, got)
+		}
+	}
+	if got := getWith(d, former, "alarms?all=true"); !strings.Contains(got, "77.1237") || !strings.Contains(got, "handed over") {
+		t.Errorf("the former customer has lost her alarm: %s", got)
+	}
+
+	ofReadings := []string{"readings/export", "readings?device=doomed&channel=celsius", "prometheus/api/v1/query?query=celsius%5B1h%5D"}
+	const watson = "/api/v0002/device/types/sensor/devices/doomed"
+	others := []string{"channels", "alarms?all=true", "commands", "commands?device=sensor:doomed", "retained", "device-export", "devices/sensor/doomed/shadows",
+		"devices/sensor/doomed/desired-state", "devices/sensor/doomed/location", watson + "/diag/logs", watson + "/events"}
+	eachSeesHerOwn := func() {
+		t.Helper()
+		for _, path := range ofReadings {
+			for key, want := range map[*keepmq.AppWithToken][2]bool{&former: {true, false}, &next: {false, true}, &owner: {true, true}} {
+				got := getWith(d, *key, path)
+				if want != [2]bool{strings.Contains(got, "77.1237"), strings.Contains(got, "55.4321")} {
+					t.Errorf("%s in %s, want %v: %s", path, d.Org, want, got)
+				}
+			}
+		}
+		for _, path := range append(others, ofReadings...) {
+			if got := getWith(d, next, path); oldData.MatchString(strings.ReplaceAll(got, "MarkerModel", "")) {
+				t.Errorf("the next customer gets from %s in %s: %s", path, d.Org, got)
+			}
+			if got := getWith(d, former, path); strings.Contains(got, "55.4321") {
+				t.Errorf("the former customer gets from %s in %s: %s", path, d.Org, got)
+			}
+		}
+	}
+	eachSeesHerOwn()
+	d.Typed("audit export", "device.handover")
+	usb := t.TempDir()
+	d.Typed("backup key", "Public key")
+	d.Keepmq("Last backup", "backup", "create", "--to", usb)
+	d.Typed("device delete sensor:doomed --erase --yes", "Erased")
+	if got := getWith(d, former, "readings/export") + getWith(d, former, "alarms?all=true") + getWith(d, owner, "handovers"); strings.Contains(got, "doomed") {
+		t.Errorf("the erasure has left %s", got)
+	}
+	d.Keepmq("Restored", "restore", "--from", usb, "--org", d.Org, "--yes")
+	d.Recorded("doomed", "celsius", 2)
+	eachSeesHerOwn()
+	d.Typed("org export "+d.Org+" --to all.zip", "Exported")
+	d.Typed("org import all.zip --id copy01 --name Copy", "copy01")
+	d.Org = "copy01"
+	createKeys()
+	eachSeesHerOwn()
+	d.Typed("device handovers --org copy01", "former")
+}

@@ -1,0 +1,62 @@
+package cluster
+
+import (
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt"
+)
+
+// A hand-over ends the old token on whichever node the device uses, and its periods outlast a change of control.
+func TestHandoverAcrossNodes(t *testing.T) {
+	t.Parallel()
+	s := newCluster(t, options{})
+	control := s.leader(0)
+	others := s.except(control)
+	const org, event = "/orgs/flats", "iot-2/evt/e/fmt/json"
+	var device struct{ Token string }
+	control.call("POST", "/orgs", object{"id": "flats"}, nil)
+	control.call("POST", org+"/types", object{"id": "meter"}, nil)
+	control.call("POST", org+"/devices", object{"type": "meter", "id": "m"}, &device)
+	customers := []string{"ann", "bob", "cy"}
+	tokens := map[string]string{}
+	for _, name := range customers {
+		var invitation, customer struct{ Code, Token string }
+		control.call("POST", org+"/groups", object{"id": name}, nil)
+		control.call("POST", org+"/invitations", object{"email": name + "@example.com", "role": "viewer", "limited": true, "groups": []string{name}}, &invitation)
+		control.call("POST", "/join", object{"code": invitation.Code, "name": name}, &customer)
+		tokens[name] = customer.Token
+	}
+	control.keepmq("group", "add", "ann", "meter:m", "--org", "flats")
+	login := func() *mqtt.Connect {
+		return account{Username: "use-token-auth", Password: device.Token}.as("d:flats:meter:m")
+	}
+	for i, n := range others {
+		old := login()
+		c := n.client(old)
+		must(t, c.publish(event, `{"tenant": "`+customers[i]+`"}`, false))
+		others[0].call("POST", org+"/devices/meter/m/handovers", object{"to": customers[i+1], "new_credentials": true}, &device)
+		handedOver := time.Now()
+		_, _ = next[*mqtt.Connack](c) // none comes
+		s.within(maxRevocation, handedOver, "handed over: disconnected")
+		for _, n := range s.nodes {
+			_, err := n.connect(old, patience)
+			must(t, expect(err != nil, "%v accepts the old token", n))
+		}
+	}
+	must(t, others[0].client(login()).publish(event, `{"tenant": "cy"}`, false))
+
+	control.kill()
+	s.served(others...)
+	for _, name := range customers {
+		await(t, name+" has her reading, and no other", func() error {
+			var readings struct{ Items []struct{ Text string } }
+			if err := others[1].do(tokens[name], "GET", org+"/readings?channel=tenant&device=m", nil, &readings); err != nil {
+				return err
+			}
+			return expect(len(readings.Items) == 1 && readings.Items[0].Text == name, "she has %+v", readings.Items)
+		})
+	}
+	control.start()
+	s.finish()
+}
