@@ -42,6 +42,7 @@ type HandoverResult struct {
 
 // A HandoverHook ends what the former customer has left running or stored. It runs in the transaction of a hand-over,
 // while the device is still in its old groups. It returns a sentence if the owner should know what it did.
+// In a dry run it must write no audit record, which would end that run.
 type HandoverHook func(ctx context.Context, tx *store.Tx, org auth.OrgID, h records.Handover) (note string, err error)
 
 // OnHandover adds a hook. Call it before the Service is used.
@@ -65,7 +66,7 @@ func (r *Service) HandOver(ctx context.Context, a iam.Actor, org auth.OrgID, n N
 		return err
 	}
 	ctx = withoutPastWarnings(ctx)
-	return Change(ctx, r, a, rbac.DeviceWrite, org, n.Device.Type, n.Device.ID, "device.handover", func(tx *store.Tx, d records.Device, e *iam.Effect) (err error) {
+	do := func(tx *store.Tx, d records.Device, e *iam.Effect) (err error) {
 		*result, err = r.handOver(iam.ForOrg(ctx, org), tx, d, n)
 		if err != nil {
 			return err
@@ -76,7 +77,8 @@ func (r *Service) HandOver(ctx context.Context, a iam.Actor, org auth.OrgID, n N
 			return nil
 		}
 		return records.EndEnrolments(ctx, tx, org, n.Device)
-	})
+	}
+	return Change(ctx, r, a, rbac.DeviceWrite, org, n.Device.Type, n.Device.ID, "device.handover", do)
 }
 
 func handoverDetail(h records.Handover) map[string]any {
@@ -232,7 +234,9 @@ func withOnlyManualGroup(ctx context.Context, tx *store.Tx, d records.Device, to
 }
 
 // beginHandover returns the hand-over with its times, and without the groups that have had the device.
-func (r *Service) beginHandover(ctx context.Context, tx *store.Tx, d records.Device, n NewHandover, earlier []records.Handover) (h records.Handover, err error) {
+func (r *Service) beginHandover(
+	ctx context.Context, tx *store.Tx, d records.Device, n NewHandover, earlier []records.Handover,
+) (h records.Handover, err error) {
 	if len(earlier) >= maxHandovers {
 		return h, errs.E(errs.Exhausted, "%s was handed over %d times, which is the limit; delete it and create it again", d.Name(), maxHandovers)
 	}
@@ -249,7 +253,9 @@ func (r *Service) beginHandover(ctx context.Context, tx *store.Tx, d records.Dev
 }
 
 // moveToCustomer puts a device into the first of some groups and takes it out of the others. It returns the device's groups after that.
-func (r *Service) moveToCustomer(ctx context.Context, tx *store.Tx, d records.Device, groups []records.Group, before []string, metadata string) ([]string, error) {
+func (r *Service) moveToCustomer(
+	ctx context.Context, tx *store.Tx, d records.Device, groups []records.Group, before []string, metadata string,
+) ([]string, error) {
 	device := []records.DeviceName{d.Name()}
 	to, from := groups[0], groups[1:]
 	for _, g := range from {
@@ -333,10 +339,10 @@ func (r *Service) insertHandover(ctx context.Context, tx *store.Tx, org auth.Org
 		return err
 	}
 	device := records.SplitName(h.Source)
-	for role, groups := range map[string][]string{records.RoleFrom: h.From, records.RoleStayed: h.Stayed, records.RoleTo: strings.Fields(h.To)} {
+	for side, groups := range map[string][]string{records.SideFrom: h.From, records.SideStayed: h.Stayed, records.SideTo: strings.Fields(h.To)} {
 		for _, group := range groups {
-			const q = `INSERT INTO handover_group (org, source, made_at, group_id, role, type, device) VALUES ($1, $2, $3, $4, $5, $6, $7)`
-			if err := store.Exec(ctx, tx, q, org, h.Source, h.Made, group, role, device.Type, device.ID); err != nil {
+			const q = `INSERT INTO handover_group (org, source, made_at, group_id, side, type, device) VALUES ($1, $2, $3, $4, $5, $6, $7)`
+			if err := store.Exec(ctx, tx, q, org, h.Source, h.Made, group, side, device.Type, device.ID); err != nil {
 				return errs.While("record hand-over", err)
 			}
 		}

@@ -11,11 +11,11 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// The roles of a group in a hand-over. The values are stored.
+// The sides of a group in a hand-over. The values are stored.
 const (
-	RoleFrom   = "from"
-	RoleTo     = "to"
-	RoleStayed = "stayed"
+	SideFrom   = "from"
+	SideTo     = "to"
+	SideStayed = "stayed"
 )
 
 // A Handover says that a device went to another customer. It is stored as a tombstone whose id is reused at once, so whatever
@@ -39,25 +39,25 @@ func (h Handover) Concerns(group string) bool { return h.To == group || slices.C
 
 // ReadHandovers reads those of the organisation $1, by device and date. rest is further conditions for their tombstones t.
 func ReadHandovers(ctx context.Context, tx *store.Tx, rest string, args ...any) (all []Handover, _ error) {
-	query := `SELECT t.source, t.handed_at, t.deleted_at, COALESCE(g.group_id, ''), COALESCE(g.role, '') FROM device_tombstone t
+	query := `SELECT t.source, t.handed_at, t.deleted_at, COALESCE(g.group_id, ''), COALESCE(g.side, '') FROM device_tombstone t
 		LEFT JOIN handover_group g ON g.org = t.org AND g.source = t.source AND g.made_at = t.deleted_at
 		WHERE t.org = $1 AND t.handed_at > 0 ` + rest + ` ORDER BY t.source, t.deleted_at, g.group_id`
 	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var next Handover
-		var group, role string
-		if err := rows.Scan(&next.Source, &next.Date, &next.Made, &group, &role); err != nil {
+		var group, side string
+		if err := rows.Scan(&next.Source, &next.Date, &next.Made, &group, &side); err != nil {
 			return err
 		}
 		if n := len(all); n == 0 || all[n-1].Source != next.Source || all[n-1].Made != next.Made {
 			all = append(all, next)
 		}
 		h := &all[len(all)-1]
-		switch role {
-		case RoleFrom:
+		switch side {
+		case SideFrom:
 			h.From = append(h.From, group)
-		case RoleTo:
+		case SideTo:
 			h.To = group
-		case RoleStayed:
+		case SideStayed:
 			h.Stayed = append(h.Stayed, group)
 		}
 		return nil
@@ -72,7 +72,7 @@ func HandoversOf(ctx context.Context, tx *store.Tx, org auth.OrgID, source strin
 
 // HandedOverBy selects the type and device of those that some groups of the organisation $1 have handed over.
 func HandedOverBy(q *iam.Statement, groups []string) string {
-	return `SELECT type, device FROM handover_group WHERE org = $1 AND role = '` + RoleFrom + `' AND ` + q.In("group_id", groups)
+	return `SELECT type, device FROM handover_group WHERE org = $1 AND side = '` + SideFrom + `' AND ` + q.In("group_id", groups)
 }
 
 // A HandoverTime is one of the two times of a Handover, as a column.
@@ -90,7 +90,7 @@ func HeldSince(q *iam.Statement, source string, groups []string, which HandoverT
 	stayed := "FALSE"
 	if len(groups) > 0 {
 		stayed = `EXISTS (SELECT 1 FROM handover_group hg WHERE hg.org = ht.org AND hg.source = ht.source AND hg.made_at = ht.deleted_at
-			AND hg.role = '` + RoleStayed + `' AND ` + q.In("hg.group_id", groups) + `)`
+			AND hg.side = '` + SideStayed + `' AND ` + q.In("hg.group_id", groups) + `)`
 	}
 	return `COALESCE((SELECT MAX(ht.` + string(which) + `) * 1000 FROM device_tombstone ht
 		WHERE ht.org = $1 AND ht.source = ` + source + ` AND ht.handed_at > 0 AND NOT ` + stayed + `), 0)`

@@ -244,7 +244,7 @@ func TestHandOverADevice(t *testing.T) {
 	page := f.do(t, "GET", "/devices/handover?"+form.Encode()).is(t, 200).omits(t, "Hand it over")
 	checkPage(t, "/devices/handover", page.body)
 	f.post(t, "/devices/handover", form).says(t, "not found")
-	f.post(t, "/groups", url.Values{"org": {string(org)}, "id": {"okafor"}}).is(t, http.StatusSeeOther)
+	f.post(t, "/groups", url.Values{"org": {string(org)}, "group": {"okafor"}}).is(t, http.StatusSeeOther)
 	form.Set("date", "2099-01-01T00:00")
 	f.post(t, "/devices/handover", form).is(t, http.StatusUnprocessableEntity).says(t, "in the future")
 	form.Set("date", "2025-03-01T00:00")

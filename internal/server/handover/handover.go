@@ -82,7 +82,7 @@ func (s *Service) HandOver(ctx context.Context, a iam.Actor, org auth.OrgID, r R
 func (s *Service) rehearse(ctx context.Context, a iam.Actor, r Request, result *Result) error {
 	err := s.commit(new(store.DryRun).Context(ctx), a, r, result)
 	result.Token = secret.String{}
-	if errors.Is(err, store.ErrDryRun) {
+	if reachedEnd := result.Source != ""; reachedEnd && errors.Is(err, store.ErrDryRun) {
 		return nil
 	}
 	return err

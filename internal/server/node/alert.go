@@ -57,6 +57,7 @@ func (n *Node) openAlerts() error {
 		}
 	})
 	n.registry.Devices.OnSetAside(n.forgetLimitEvents)
+	n.registry.Devices.OnHandover(n.forgetLimitEventsOnHandover)
 	return nil
 }
 

@@ -23,3 +23,8 @@ func (n *Node) forgetLimitEvents(_ context.Context, tx *store.Tx, org auth.OrgID
 	})
 	return nil
 }
+
+// forgetLimitEventsOnHandover is forgetLimitEvents as a devices.HandoverHook.
+func (n *Node) forgetLimitEventsOnHandover(ctx context.Context, tx *store.Tx, org auth.OrgID, h records.Handover) (string, error) {
+	return "", n.forgetLimitEvents(ctx, tx, org, h.Source, records.Tombstone{Source: h.Source})
+}

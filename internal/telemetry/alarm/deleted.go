@@ -31,6 +31,9 @@ func (s *Service) clearStanding(ctx context.Context, tx *store.Tx, org auth.OrgI
 	if err != nil {
 		return 0, err
 	}
+	if tx.IsDryRun() {
+		return len(rules), nil // the audit record of an alarm's end would end the dry run
+	}
 	for _, rule := range rules {
 		if err := s.clear(ctx, tx, org, &Rule{Name: rule}, change{source: source, reason: reason}); err != nil {
 			return 0, err

@@ -270,7 +270,8 @@ func TestHandoverAcrossAnExchange(t *testing.T) {
 	w, ctx := newWorld(t), t.Context()
 	w.threeDays("cold-2", "kwh", 2130, -2000, 999)
 	date := meterStart.Add(37*time.Hour + 21*time.Minute)
-	x := must(w.CreateExchange(ctx, w.owner, w.org, MeterExchange{Source: "cold-2", Channel: "kwh", Time: date.Add(-time.Hour), OldReading: 2167.4, NewReading: 167.4}))
+	x := MeterExchange{Source: "cold-2", Channel: "kwh", Time: date.Add(-time.Hour), OldReading: 2167.4, NewReading: 167.4}
+	x = must(w.CreateExchange(ctx, w.owner, w.org, x))
 	w.handOver(cold2, "rival", date)
 	for group, want := range map[string]string{"acme": "[24 13.35 NaN] [false false false]", "rival": "[NaN 10.65 24] [false false false]"} {
 		w.equal(w.daysOf(PanelSource{Group: group, Channel: "kwh"})[:len(want)], want)

@@ -3,6 +3,7 @@ package privacy
 import (
 	"bytes"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -36,20 +37,18 @@ func TestHandedOverDevice(t *testing.T) {
 	account := fixture.Account{Client: "d:" + d.Org + ":sensor:doomed", User: "use-token-auth", Password: d.Welcome.Device.Token}
 	device, _ := d.Raw(account, mqtt.V5, true, 0)
 	defer device.Close()
-	device.Write(&mqtt.Publish{PacketID: 1, QoS: 1, Retain: true, Topic: []byte("iot-2/evt/kept/fmt/json"), Payload: []byte(`{"note": "MarkerRetained"}`)})
-	device.Acknowledgement()
 	d.Recorded("doomed", "celsius", 1)
-	d.Typed("retained list", "kept")
 
 	request := keepmq.NewHandover{To: "next", NewCredentials: true}
 	d.API.Call(http.MethodPost, "/orgs", keepmq.NewOrg{ID: "other1"}, nil)
 	stranger := createKey(d, "other1", `{"role": "owner"}`)
-	for _, key := range []keepmq.AppWithToken{former, next, stranger, createKey(d, d.Org, `{"role": "owner", "permissions": ["device:read", "device:write", "group:write"]}`)} {
+	withoutCredentials := createKey(d, d.Org, `{"role": "owner", "permissions": ["device:read", "device:write", "group:write"]}`)
+	for _, key := range []keepmq.AppWithToken{former, next, stranger, withoutCredentials} {
 		if _, err := d.ClientOf(key).HandOverDevice(t.Context(), d.Org, "sensor", "doomed", request); err == nil {
 			t.Fatalf("the key %s has handed the device over", key.Key)
 		}
 	}
-	d.Typed("device handover sensor:doomed --to next --new-credentials --dry-run", "queued commands are cancelled (1)")
+	d.Typed("device handover sensor:doomed --to next --new-credentials --dry-run", "queued commands are cancelled")
 	if got := getWith(d, next, "devices/sensor/doomed"); !strings.HasPrefix(got, "404") {
 		t.Fatalf("the dry run has moved the device: %s", got)
 	}
@@ -135,4 +134,20 @@ func TestHandedOverDevice(t *testing.T) {
 	createKeys()
 	eachSeesHerOwn()
 	d.Typed("device handovers --org copy01", "former")
+}
+
+func TestHandoverRemovesRetainedMessages(t *testing.T) {
+	t.Parallel()
+	d := fixture.New(t, filepath.Join(t.TempDir(), "data"))
+	d.Typed("type create meter --events site/{device}/data", "Events")
+	for _, id := range []string{"moved", "spared"} {
+		apply(d, d.Org, `POST /retained/message {"topic": "site/`+id+`/data", "qos": 1, "payload": "MQ=="}`)
+		d.Recorded("meter:"+id, "value", 1)
+	}
+	d.Typed("group create next", "next")
+	d.Typed("device handover meter:moved --to next", "keeps its token")
+	if got := getWith(d, createKey(d, d.Org, `{"role": "owner"}`), "retained"); strings.Contains(got, "moved") || !strings.Contains(got, "spared") {
+		t.Errorf("the retained messages are %s", got)
+	}
+	d.Recorded("meter:moved", "value", 1)
 }

@@ -23,7 +23,8 @@ func TestHandoverAcrossNodes(t *testing.T) {
 	for _, name := range customers {
 		var invitation, customer struct{ Code, Token string }
 		control.call("POST", org+"/groups", object{"id": name}, nil)
-		control.call("POST", org+"/invitations", object{"email": name + "@example.com", "role": "viewer", "limited": true, "groups": []string{name}}, &invitation)
+		viewer := object{"email": name + "@example.com", "role": "viewer", "limited": true, "groups": []string{name}}
+		control.call("POST", org+"/invitations", viewer, &invitation)
 		control.call("POST", "/join", object{"code": invitation.Code, "name": name}, &customer)
 		tokens[name] = customer.Token
 	}

@@ -6,20 +6,20 @@
 -- readings belong to the next customer from handed_at on.
 ALTER TABLE device_tombstone ADD COLUMN handed_at BIGINT NOT NULL DEFAULT 0;
 
--- The groups of a hand-over. role is from, to or stayed. source is type:device.
+-- The groups of a hand-over. side is from, to or stayed. source is type:device.
 CREATE TABLE handover_group (
     org      TEXT   NOT NULL,
     source   TEXT   NOT NULL,
     made_at  BIGINT NOT NULL,
     group_id TEXT   NOT NULL,
-    role     TEXT   NOT NULL,
+    side     TEXT   NOT NULL,
     type     TEXT   NOT NULL,
     device   TEXT   NOT NULL,
     CONSTRAINT handover_group_pk PRIMARY KEY (org, source, made_at, group_id),
     CONSTRAINT handover_group_tombstone_fk FOREIGN KEY (org, source, made_at) REFERENCES device_tombstone (org, source, deleted_at) ON DELETE CASCADE,
     CONSTRAINT handover_group_group_fk FOREIGN KEY (org, group_id) REFERENCES resource_group (org, id) ON DELETE CASCADE
 );
-CREATE INDEX handover_group_by_group ON handover_group (org, group_id, role, type, device);
+CREATE INDEX handover_group_by_group ON handover_group (org, group_id, side, type, device);
 
 -- As before, but without the foreign key to the device. source may also be a former name.
 ALTER TABLE meter_exchange RENAME TO device_meter_exchange;
