@@ -38,6 +38,10 @@ func TestHandedOverDevice(t *testing.T) {
 	device, _ := d.Raw(account, mqtt.V5, true, 0)
 	defer device.Close()
 	d.Recorded("doomed", "celsius", 1)
+	d.Await("its event and its connection are stored", func() bool {
+		return strings.Contains(getWith(d, former, "/api/v0002/device/types/sensor/devices/doomed/events"), "status") &&
+			strings.Contains(getWith(d, former, "devices/sensor/doomed/connection"), "Connected from")
+	})
 
 	request := keepmq.NewHandover{To: "next", NewCredentials: true}
 	d.API.Call(http.MethodPost, "/orgs", keepmq.NewOrg{ID: "other1"}, nil)
@@ -74,10 +78,13 @@ func TestHandedOverDevice(t *testing.T) {
 	d.Await("the next customer has an alarm of her own", func() bool { return strings.Contains(getWith(d, next, "alarms"), "55.4321") })
 	d.Await("the new event and connection are stored", func() bool {
 		return strings.Contains(getWith(d, next, "/api/v0002/device/types/sensor/devices/doomed/events"), "fresh") &&
-			strings.Count(getWith(d, owner, "devices/sensor/doomed/connection"), "Connected from") > 1
+			strings.Contains(getWith(d, next, "devices/sensor/doomed/connection"), "Connected from")
 	})
-	if log := getWith(d, next, "devices/sensor/doomed/connection"); strings.Count(log, "Connected from") > 1 {
-		t.Errorf("the former customer's connections are shown: %s", log)
+	for _, path := range []string{"devices/sensor/doomed/connection", "/api/v0002/device/types/sensor/devices/doomed/events"} {
+		isOld := func(got string) bool { return strings.Count(got, "Connected from") > 1 || strings.Contains(got, `"status"`) }
+		if ofNext, ofOwner := getWith(d, next, path), getWith(d, owner, path); isOld(ofNext) || !isOld(ofOwner) {
+			t.Errorf("%s gives the next customer %s, and the owner %s", path, ofNext, ofOwner)
+		}
 	}
 	session, _ = d.Raw(ofNext, mqtt.V5, false, 0)
 	defer session.Close()

@@ -13,9 +13,9 @@ func TestHandoverAcrossNodes(t *testing.T) {
 	s := newCluster(t, options{})
 	control := s.leader(0)
 	others := s.except(control)
-	const org, event = "/orgs/flats", "iot-2/evt/e/fmt/json"
+	const org, event = "/orgs/estate", "iot-2/evt/e/fmt/json"
 	var device struct{ Token string }
-	control.call("POST", "/orgs", object{"id": "flats"}, nil)
+	control.call("POST", "/orgs", object{"id": "estate"}, nil)
 	control.call("POST", org+"/types", object{"id": "meter"}, nil)
 	control.call("POST", org+"/devices", object{"type": "meter", "id": "m"}, &device)
 	customers := []string{"ann", "bob", "cy"}
@@ -28,9 +28,9 @@ func TestHandoverAcrossNodes(t *testing.T) {
 		control.call("POST", "/join", object{"code": invitation.Code, "name": name}, &customer)
 		tokens[name] = customer.Token
 	}
-	control.keepmq("group", "add", "ann", "meter:m", "--org", "flats")
+	control.keepmq("group", "add", "ann", "meter:m", "--org", "estate")
 	login := func() *mqtt.Connect {
-		return account{Username: "use-token-auth", Password: device.Token}.as("d:flats:meter:m")
+		return account{Username: "use-token-auth", Password: device.Token}.as("d:estate:meter:m")
 	}
 	for i, n := range others {
 		old := login()
