@@ -15,6 +15,11 @@ import (
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/base/zones"
+	"github.com/keepmq/keepmq/internal/device/command"
+	"github.com/keepmq/keepmq/internal/device/desired"
+	"github.com/keepmq/keepmq/internal/device/desired/document"
+	"github.com/keepmq/keepmq/internal/device/downlink"
+	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -425,4 +430,32 @@ func TestHandoverRequests(t *testing.T) {
 	w.check(err)
 	rest, end, err := w.Devices.Handovers(ctx, w.owner, w.org, records.DeviceName{}, iam.Page{After: next})
 	w.equal([]any{len(page), page[0].To, len(rest), rest[0].To, end, err}, "[1 ann 1 bob  <nil>]")
+}
+
+// The former customer's settings and commands end with her period. No version goes back, or a device would ignore its state.
+func TestHandoverEndsStateAndCommands(t *testing.T) {
+	w, ctx := newWorld(t), t.Context()
+	device := downlink.Device{Org: w.org, Type: "fridge", ID: "cold-2"}
+	change := desired.Change{Values: must(document.Parse([]byte(`{"celsius": 4}`)))}
+	shadows := []desired.Shadow{{Device: device}, {Device: device, Name: "door"}}
+	for _, x := range shadows {
+		must(w.Desired.SetShadow(ctx, w.owner, x, change))
+	}
+	sent := must(w.Commands.Send(ctx, w.owner, w.org, command.Request{Devices: []records.DeviceName{cold2}, Name: "defrost"}))[0]
+	must(w.Manage.AddLog(ctx, w.owner, mgmt.Name(device), mgmt.LogEntry{Message: "door left open"}))
+	w.handOver(cold2, "rival", time.Time{})
+
+	rival := w.key("manager", "rival")
+	w.equal([]any{must(w.Desired.Shadows(ctx, rival, device)), must(w.Desired.Bytes(ctx, w.org))}, "[[] 0]")
+	for _, x := range shadows {
+		w.equal(must(w.Desired.SetShadow(ctx, rival, x, change)).Version, "3")
+	}
+	w.equal(must(w.Commands.Get(ctx, w.owner, w.org, sent.ID)).Status, "cancelled")
+	_, err := w.Commands.Get(ctx, rival, w.org, sent.ID)
+	w.refused(err, errs.NotFound, sent.ID)
+	for i, a := range []iam.Actor{rival, w.owner} {
+		commands, _, err := w.Commands.List(ctx, a, w.org, cold2, iam.Page{})
+		w.check(err)
+		w.equal([]int{len(commands), len(must(w.Manage.Log(ctx, a, mgmt.Name(device))))}, fmt.Sprint([]int{i, i}))
+	}
 }
