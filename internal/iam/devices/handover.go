@@ -127,7 +127,7 @@ func (r *Service) handOver(ctx context.Context, tx *store.Tx, d records.Device, 
 	if n.repeats(earlier, before) {
 		return r.correctDate(ctx, tx, d.Org, earlier, n.Date)
 	}
-	if len(n.From) == 0 && n.Metadata == "" {
+	if len(n.From) == 0 {
 		groups, err = withOnlyManualGroup(ctx, tx, d, groups[0], before)
 		if err != nil {
 			return result, err
@@ -215,6 +215,7 @@ func checkOrder(earlier []records.Handover, date int64) error {
 }
 
 // withOnlyManualGroup returns to, followed by the one other group that the device was put into by hand, if there is one.
+// Where customers have groups with conditions, such a group may be a building's, so it must be named.
 func withOnlyManualGroup(ctx context.Context, tx *store.Tx, d records.Device, to records.Group, present []string) ([]records.Group, error) {
 	groups := []records.Group{to}
 	var names []string
@@ -227,8 +228,8 @@ func withOnlyManualGroup(ctx context.Context, tx *store.Tx, d records.Device, to
 			groups, names = append(groups, g), append(names, id)
 		}
 	}
-	if len(names) > 1 {
-		return nil, errs.E(errs.Invalid, "from must name the former customer's groups, since %s is in several: %s", d.Name(), strings.Join(names, ", "))
+	if len(names) > 1 || len(names) == 1 && to.Where != "" {
+		return nil, errs.E(errs.Invalid, "from must name the former customer's groups; %s is in: %s", d.Name(), strings.Join(present, ", "))
 	}
 	return groups, nil
 }

@@ -393,16 +393,16 @@ func TestHandoverRequests(t *testing.T) {
 	}
 	acme := []string{"acme"}
 	for says, n := range map[string]devices.NewHandover{
-		"to must name":            {},
-		"is in several: acme, ho": {To: "rival"},
-		"in the future":           {To: "rival", From: acme, Date: time.Now().Add(time.Hour)},
-		"after 1970":              {To: "rival", From: acme, Date: time.Unix(-1, 0)},
-		"both name":               {To: "acme", From: acme},
-		`"nobody" not found`:      {To: "nobody", From: acme},
-		`"gone" not found`:        {To: "rival", From: []string{"gone"}},
-		"does not meet":           {To: "ann", From: acme},
-		"JSON object":             {To: "ann", From: acme, Metadata: "[1]"},
-		"cold-99":                 {To: "rival", Device: records.DeviceName{Type: "fridge", ID: "cold-99"}},
+		"to must name":       {},
+		"is in: acme, house": {To: "rival"},
+		"in the future":      {To: "rival", From: acme, Date: time.Now().Add(time.Hour)},
+		"after 1970":         {To: "rival", From: acme, Date: time.Unix(-1, 0)},
+		"both name":          {To: "acme", From: acme},
+		`"nobody" not found`: {To: "nobody", From: acme},
+		`"gone" not found`:   {To: "rival", From: []string{"gone"}},
+		"does not meet":      {To: "ann", From: acme},
+		"JSON object":        {To: "ann", From: acme, Metadata: "[1]"},
+		"cold-99":            {To: "rival", Device: records.DeviceName{Type: "fridge", ID: "cold-99"}},
 	} {
 		if _, err := try(n); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%+v: got %v, want %q", n, err, says)
@@ -415,11 +415,15 @@ func TestHandoverRequests(t *testing.T) {
 	w.equal([]any{first.From, first.Stayed, first.Repeated, again.Repeated, again.Made == first.Made}, "[[acme] [house] false true true]")
 	toAnn.Date = w.minute(1)
 	must(try(toAnn))
-	_, err := try(devices.NewHandover{To: "bob", Metadata: `{"tenant": "bob"}`, Date: w.minute(1)})
+	_, err := try(devices.NewHandover{To: "bob", Metadata: `{"tenant": "bob"}`})
+	w.refused(err, errs.Invalid, "is in: ann, house")
+	toBob := devices.NewHandover{To: "bob", From: []string{"ann"}, Metadata: `{"tenant": "bob"}`, Date: w.minute(1)}
+	_, err = try(toBob)
 	w.refused(err, errs.Conflict, "date must be after")
 	_, err = try(devices.NewHandover{To: "rival", From: []string{"ann"}})
 	w.refused(err, errs.Invalid, "still meets")
-	w.equal(must(try(devices.NewHandover{To: "bob", Metadata: `{"tenant": "bob"}`, Date: w.minute(3)})).From, "[ann]")
+	toBob.Date = w.minute(3)
+	w.equal(must(try(toBob)).Stayed, "[house]")
 	var seen []string
 	for _, group := range []string{"acme", "ann", "bob", "house"} {
 		seen = append(seen, w.values(w.key("viewer", group), "kwh"))
