@@ -3,6 +3,7 @@ package dashboard
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -31,10 +32,14 @@ type meterDial struct {
 	source, channel string
 	name, label     string        // the label is empty if the panel has one channel
 	readings        []dialReading // by edge, or only those of the first and the last
+	amounts         []float64     // by step, of a meter that was handed over; NaN where it is another customer's
 }
 
 // ofStep returns the readings at the start and the end of one of n steps.
 func (d meterDial) ofStep(i, n int) (start, end dialReading) {
+	if d.amounts != nil && math.IsNaN(d.amounts[i]) {
+		return start, end
+	}
 	if len(d.readings) == n+1 {
 		return d.readings[i], d.readings[i+1]
 	}
@@ -50,10 +55,11 @@ func (d meterDial) ofStep(i, n int) (start, end dialReading) {
 // readDial fills m.dial for the edges among the samples of m.counter, once those are judged.
 func (m *measurement) readDial(factor float64, onChange bool) {
 	for i := range m.dial {
-		if m.Edges[i] > m.now {
-			return
+		at, isOwn := m.share.nearest(m.Edges, i)
+		if !isOwn || at > m.now {
+			continue
 		}
-		if r := m.counter.readingAt(m.Edges[i], onChange); r.known {
+		if r := m.counter.readingAt(at, onChange); r.known {
 			r.value = tidy(r.value * factor)
 			m.dial[i] = r
 		}
@@ -100,6 +106,9 @@ func (m *measurement) addDial(source meterSource, name tsdb.Name, oneChannel boo
 	}
 	channel, _ := source.fleet.Channel(name) // the fleet has named it
 	d := meterDial{source: name.Source, channel: name.Channel, name: shortName(channel.Owner()), readings: slices.Clone(m.dial)}
+	if m.share.partly {
+		d.amounts = slices.Clone(m.device.Amounts)
+	}
 	if !oneChannel {
 		d.label = source.display.Label
 	}
@@ -115,7 +124,9 @@ func (c *Consumption) finishDials() {
 	}
 	for i := range c.dials {
 		d := &c.dials[i]
-		d.readings = []dialReading{d.readings[0], d.readings[c.count()]}
+		if d.amounts == nil { // else its ends may be at any edge
+			d.readings = []dialReading{d.readings[0], d.readings[c.count()]}
+		}
 	}
 }
 

@@ -26,7 +26,7 @@ const (
 func (m *measurement) takeFindings(name tsdb.Name, factor float64) {
 	m.judgeFalls(factor)
 	for _, f := range m.counter.findings {
-		if f.to <= m.from() || f.from >= m.to() {
+		if f.to <= m.from() || f.from >= m.to() || m.share.lacks(f.from, f.to) {
 			continue
 		}
 		m.findings = append(m.findings, f)
@@ -35,7 +35,7 @@ func (m *measurement) takeFindings(name tsdb.Name, factor float64) {
 		}
 		m.markDoubtful(f.from, f.to)
 		isJump := f.kind == steepRise || f.kind == uncheckedRise || f.kind == skippedJump || f.kind == costlyFall
-		if isJump && (m.Jump == nil || f.at > m.Jump.Time.UnixMilli()) {
+		if isJump && m.share.hasAll(f.from, f.to) && (m.Jump == nil || f.at > m.Jump.Time.UnixMilli()) {
 			c := &m.counter
 			i, _ := slices.BinarySearchFunc(c.samples, f.at, compareTime)
 			m.Jump = &MeterExchange{Source: name.Source, Channel: name.Channel, Time: m.time(f.at)}

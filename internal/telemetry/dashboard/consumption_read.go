@@ -28,8 +28,9 @@ type measurement struct {
 	Consumption
 	now     int64
 	counter counter
-	device  Stack     // the one that is being read
-	shared  []float64 // by step: what is a share of a longer time without readings
+	device  Stack      // the one that is being read
+	share   meterShare // of that device
+	shared  []float64  // by step: what is a share of a longer time without readings
 
 	findings []finding     // about the device
 	dial     []dialReading // what it showed at each edge; nil unless that is for a download
@@ -86,7 +87,7 @@ func (l *loader) measure(ctx context.Context, c *Content, sources []meterSource,
 				if l.report {
 					m.addTotal(source, name)
 				}
-				if slices.ContainsFunc(sources[:i], func(s meterSource) bool { return s.Channel == name.Channel && s.fleet.Has(name.Source) }) {
+				if slices.ContainsFunc(sources[:i], func(s meterSource) bool { return s.Channel == name.Channel && m.countsToo(s, name.Source) }) {
 					m.twice.add(name.Source, 0)
 				}
 			})
@@ -106,9 +107,16 @@ func (m *measurement) addTotal(source meterSource, name tsdb.Name) {
 		total = tidy(m.device.Total)
 	}
 	channel, _ := source.fleet.Channel(name) // the fleet has named it
+	first, end := 0, m.count()
+	for m.share.partly && first < end && math.IsNaN(m.device.Amounts[first]) {
+		first++
+	}
+	for m.share.partly && first < end && math.IsNaN(m.device.Amounts[end-1]) {
+		end--
+	}
 	m.totals = append(m.totals, meterTotal{
 		source: name.Source, name: shortName(channel.Owner()), label: source.display.Label,
-		total: total, start: m.dial[0], end: m.dial[m.count()],
+		total: total, start: m.dial[first], end: m.dial[end],
 	})
 }
 
@@ -123,7 +131,9 @@ func (m *measurement) read(ctx context.Context, source meterSource, fn func(tsdb
 		readings, silence int64
 	}
 	var later []unsteady
-	err := source.fleet.Scan(ctx, r, func(name tsdb.Name, points []tsdb.Point) error {
+	r.Wants = func(meter string) bool { return !source.shareOf(meter).lacks(m.from(), m.to()) }
+	fleet := source.fleet.Undivided()
+	err := fleet.Scan(ctx, r, func(name tsdb.Name, points []tsdb.Point) error {
 		d := unsteady{name: name, silence: source.silenceOf(name, points, m.grid.Step)}
 		for i := range points {
 			d.readings += points[i].Count
@@ -136,12 +146,13 @@ func (m *measurement) read(ctx context.Context, source meterSource, fn func(tsdb
 		tolerance := source.tolerance(d.readings)
 		change, hasChange := source.changes.After(name.Source, m.counter.samples[0].at)
 		hasTwoUnits := hasChange && change.At <= m.counter.samples[len(m.counter.samples)-1].at
-		m.counter.steady = tolerance > 0 && !hasTwoUnits && m.counter.isSteady(tolerance)
+		isDivided := hasTwoUnits || !source.shareOf(name.Source).hasAll(m.from(), m.to())
+		m.counter.steady = tolerance > 0 && !isDivided && m.counter.isSteady(tolerance)
 		if !m.counter.steady {
 			later = append(later, d)
 			return nil
 		}
-		m.startDevice()
+		m.startDevice(source.shareOf(name.Source))
 		m.countSamples(source, name, d.silence)
 		m.finishDevice(source, name, d.silence, []timeSpan{m.counter.span()})
 		fn(name)
@@ -151,7 +162,7 @@ func (m *measurement) read(ctx context.Context, source meterSource, fn func(tsdb
 		return err
 	}
 	for _, d := range later {
-		channel, _ := source.fleet.Channel(d.name) // the fleet has named it
+		channel, _ := fleet.Channel(d.name) // the fleet has named it
 		points, step, err := m.detail(ctx, channel, d.readings)
 		if err != nil {
 			return err
@@ -203,7 +214,7 @@ func (m *measurement) detail(ctx context.Context, channel history.Channel, readi
 // countInDetail fills m.device from the result of detail. The readings in each unit are judged by themselves,
 // so the step from one unit to the next is neither use nor a reset.
 func (m *measurement) countInDetail(source meterSource, name tsdb.Name, silence int64, points []tsdb.Point, step int64) {
-	m.startDevice()
+	m.startDevice(source.shareOf(name.Source))
 	var spans []timeSpan
 	for _, part := range splitByUnit(points, source.changes, name.Source) {
 		m.counter.read(part, step)
@@ -215,7 +226,8 @@ func (m *measurement) countInDetail(source meterSource, name tsdb.Name, silence 
 }
 
 // startDevice forgets the previous device.
-func (m *measurement) startDevice() {
+func (m *measurement) startDevice(share meterShare) {
+	m.share = share
 	m.device.Total, m.findings = 0, m.findings[:0]
 	for i := range m.device.Amounts {
 		m.device.Amounts[i] = math.NaN()
@@ -243,7 +255,7 @@ func (m *measurement) finishDevice(source meterSource, name tsdb.Name, silence i
 	if silence == never {
 		m.spread(last, m.now, 0)
 	}
-	if !m.isCovered(first, last, silence) {
+	if !m.isCovered(first, last, silence) || !m.share.hasAll(m.from(), m.to()) {
 		m.incomplete.add(name.Source, 0)
 	}
 	m.markEarlierUnits(source, name, spans)
@@ -266,7 +278,10 @@ func (m *measurement) spread(from, to int64, amount float64) {
 	}
 	for i := max(m.index(from), 0); i < m.count() && m.Edges[i] < to; i++ {
 		start, end := m.Edges[i], m.Edges[i+1]
-		overlap := float64(min(to, end) - max(from, start))
+		overlap := float64(m.share.length(max(from, start), min(to, end)))
+		if overlap == 0 {
+			continue
+		}
 		share := amount * (overlap / float64(to-from))
 		m.meters[i] += overlap / float64(end-start)
 		m.device.add(i, share)

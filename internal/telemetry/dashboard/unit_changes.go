@@ -165,7 +165,7 @@ func (m *measurement) markEarlierUnits(source meterSource, name tsdb.Name, spans
 			m.spread(span.to, spans[i+1].from, 0)
 			span.to = spans[i+1].from
 		}
-		if span.to > m.from() && span.from < m.to() {
+		if span.to > m.from() && span.from < m.to() && !m.share.lacks(span.from, span.to) {
 			m.markDoubtful(span.from, span.to)
 			m.earlierUnits.add(change)
 			m.mixesUnits = true

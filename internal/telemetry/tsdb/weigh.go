@@ -34,6 +34,7 @@ const (
 // A Weighing has the options of an average by time. Times are in milliseconds.
 type Weighing struct {
 	Hold  int64 // the longest interval that is no silence; 0: the nearby intervals decide
+	From  int64 // earlier readings are somebody else's, and hold for no time
 	Until int64 // the present time, beyond which nothing holds
 	// Detail is about how many readings of a channel may be read. If the time that is asked for has more, hours that seem
 	// evenly filled count by their aggregates, and so do all once Detail is spent. Their periods are Estimated.
@@ -108,6 +109,9 @@ func (w *weigher) weigh(a *aggregation, points []Point) error {
 
 // add takes the next run. A late reading among the expired ones of an aggregate is left out: they cannot be told apart.
 func (w *weigher) add(r run) {
+	if r.at < w.From {
+		return
+	}
 	if n := len(w.runs); n > 0 && r.at < w.runs[n-1].lastAt {
 		previous := &w.runs[n-1]
 		previous.estimated = previous.estimated || r.at > previous.at
