@@ -61,6 +61,7 @@ type Alarm struct {
 	Comment        string    `json:"comment,omitzero"`
 	Device         string    `json:"device"` // TYPE:ID, or a topic.
 	ID             string    `json:"id"`
+	Inputs         string    `json:"inputs,omitzero"`      // For a computed channel, what its formula read then, as in: celsius -12, door closed.
 	Late           bool      `json:"late,omitzero"`        // It was over when its readings arrived. Its times are theirs, and it has started no automation.
 	MutedUntil     time.Time `json:"muted_until,omitzero"` // A mute or the rule's hours hold back its messages until then, or did when it cleared.
 	Raised         time.Time `json:"raised"`
@@ -664,8 +665,9 @@ type ChannelDisplay struct {
 
 // ChannelDisplays is as the API has it.
 type ChannelDisplays struct {
-	Channels []ChannelDisplay `json:"channels"`
-	Past     string           `json:"past,omitzero"` // Their readings from before a change of unit are to be converted, or were in today's unit.
+	ChangedAt time.Time        `json:"changed_at,omitzero"` // When the devices changed to today's unit. Default: when the type did.
+	Channels  []ChannelDisplay `json:"channels"`
+	Past      string           `json:"past,omitzero"` // Their readings from before a change of unit are to be converted, or were in today's unit.
 }
 
 // ChannelMeaning is as the API has it.
@@ -4799,6 +4801,7 @@ type StatedChannel struct {
 	Converted    bool          `json:"converted,omitzero"`     // The type has a scale, an offset or missing values, which an import does not apply.
 	Device       string        `json:"device"`                 // As in the request.
 	EarlierUnits []EarlierUnit `json:"earlier_units,omitzero"` // Oldest first.
+	Instead      string        `json:"instead,omitzero"`       // The channel that this title with a unit stands for. The other fields are about that one.
 	Kind         string        `json:"kind,omitzero"`
 	Unit         string        `json:"unit,omitzero"`
 }

@@ -208,8 +208,8 @@ func (r *Service) correctDate(ctx context.Context, tx *store.Tx, org auth.OrgID,
 }
 
 func checkOrder(earlier []records.Handover, date int64) error {
-	if n := len(earlier); n > 0 && date <= earlier[n-1].Date {
-		return errs.E(errs.Conflict, "date must be after %s, when the device was handed over before", formatDate(earlier[n-1].Date))
+	if n := len(earlier); n > 0 && date < earlier[n-1].Date {
+		return errs.E(errs.Conflict, "date must not be before %s, when the device was handed over last; if that was to the wrong group, give that same date", formatDate(earlier[n-1].Date))
 	}
 	return nil
 }

@@ -134,6 +134,7 @@ func (t Tenures) Of(source string) (seen Periods, partly bool) {
 		switch n := len(seen); {
 		case !t.sees(all, i):
 			partly = true
+		case p.From == p.To: // a hand-over that was corrected
 		case n > 0 && seen[n-1].To == p.From:
 			seen[n-1].To = p.To
 		default:

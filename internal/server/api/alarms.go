@@ -193,6 +193,9 @@ func (s *server) listAlarms(ctx context.Context, actor iam.Actor, in *struct {
 		f.Sources = []string{in.Device}
 	}
 	all, next, err := s.alarms.List(ctx, actor, in.org(), f, iam.Page{Limit: in.Limit, After: in.After})
+	if len(all) > 0 {
+		s.alarms.AddInputs(ctx, actor, in.org(), all)
+	}
 	return replyPage(all, next, err, same)
 }
 

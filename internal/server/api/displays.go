@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -86,8 +87,9 @@ func (d ChannelDisplay) value() (out history.Display, err error) {
 // ChannelDisplays replace the displays of their channels, and leave the others. One with only a channel is removed,
 // except for its meaning and its formula.
 type ChannelDisplays struct {
-	Channels []ChannelDisplay `json:"channels" minItems:"1"`
-	Past     string           `json:"past,omitempty" enum:"convert,same" doc:"Their readings from before a change of unit are to be converted, or were in today's unit."`
+	Channels  []ChannelDisplay `json:"channels" minItems:"1"`
+	Past      string           `json:"past,omitempty" enum:"convert,same" doc:"Their readings from before a change of unit are to be converted, or were in today's unit."`
+	ChangedAt time.Time        `json:"changed_at,omitzero" doc:"When the devices changed to today's unit. Default: when the type did."`
 }
 
 func (s *server) listDisplays(ctx context.Context, actor iam.Actor, in *InType) (*body[list[ChannelDisplay]], error) {
@@ -117,7 +119,8 @@ func (s *server) putDisplays(ctx context.Context, actor iam.Actor, in *struct {
 		}
 		displays[d.Channel] = display
 	}
-	if err := s.history.SetTypeDisplaysWithPast(ctx, actor, in.org(), in.Type, displays, history.Past(in.Body.Past)); err != nil {
+	stated := history.PastStatement{Past: history.Past(in.Body.Past), ChangedAt: in.Body.ChangedAt}
+	if err := s.history.SetTypeDisplaysWithPast(ctx, actor, in.org(), in.Type, displays, stated); err != nil {
 		return nil, err
 	}
 	return s.listDisplays(ctx, actor, &in.InType)

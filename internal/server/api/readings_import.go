@@ -147,6 +147,7 @@ type StatedChannel struct {
 	Kind      reading.Kind  `json:"kind,omitempty"`
 	Converted bool          `json:"converted,omitempty" doc:"The type has a scale, an offset or missing values, which an import does not apply."`
 	Unit      string        `json:"unit,omitempty"`
+	Instead   string        `json:"instead,omitempty" doc:"The channel that this title with a unit stands for. The other fields are about that one."`
 	Earlier   []EarlierUnit `json:"earlier_units,omitempty" doc:"Oldest first."`
 }
 
@@ -157,7 +158,7 @@ type EarlierUnit struct {
 }
 
 func statedChannel(x readingfile.Statement) StatedChannel {
-	out := StatedChannel{Device: x.Device, Channel: x.Channel, Kind: x.Kind, Converted: x.Converted, Unit: x.Unit}
+	out := StatedChannel{Device: x.Device, Channel: x.Channel, Kind: x.Kind, Converted: x.Converted, Unit: x.Unit, Instead: x.Instead}
 	for _, e := range x.Earlier {
 		out.Earlier = append(out.Earlier, EarlierUnit{time.UnixMilli(e.Before).UTC(), e.Unit})
 	}

@@ -37,6 +37,9 @@ func alarmList(e *env) *cobra.Command {
 			}
 			head := []string{"ID", "STATE", "SEVERITY", "SINCE", "RULE", "DEVICE", "WHAT", "COMMENT"}
 			return printPage(e, l.Items, l.Next, head, func(x client.Alarm) []string {
+				if x.Inputs != "" {
+					x.Summary += " From " + x.Inputs + "."
+				}
 				return []string{x.ID, alarmState(x), x.Severity, day(x.Raised), x.Rule, x.Device, x.Summary, x.Comment}
 			})
 		})

@@ -19,7 +19,7 @@ import (
 type displayFlags struct {
 	label, unit, decimals, states string
 	formula, maxAge, try, past    string
-	since                         pastTime
+	since, changedAt              pastTime
 	reset, replace, yes           bool
 }
 
@@ -136,6 +136,7 @@ func typeChannel(e *env) *cobra.Command {
 	c.Flags().StringVar(&f.formula, "formula", "", "compute it from other channels and the metadata, as in p1 + p2")
 	c.Flags().StringVar(&f.maxAge, "max-age", "", "how old the formula's inputs may be (default: four of their --reports, or 20m)")
 	c.Flags().StringVar(&f.past, "past", "", "readings from before a change of unit: convert them, or same if they were in this unit all along")
+	c.Flags().Var(&f.changedAt, "changed-at", "when the devices changed to this unit, if that was earlier: a time or a date")
 	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask before --replace")
 	c.Flags().BoolVar(&f.reset, "reset", false, "remove all of these")
 	c.Flags().StringVar(&f.try, "try", "", "show the formula's results on this device's latest readings, and save nothing")
@@ -146,7 +147,7 @@ func typeChannel(e *env) *cobra.Command {
 		if f.replace && f.since.IsZero() {
 			return usage(c, "--replace goes with --since")
 		}
-		others := []string{"label", "unit", "decimals", "states", "reset", "formula", "max-age", "try", "since", "past"}
+		others := []string{"label", "unit", "decimals", "states", "reset", "formula", "max-age", "try", "since", "past", "changed-at"}
 		if !slices.ContainsFunc(others, c.Flags().Changed) && !changesMeaning(c) {
 			return answerOf(r.api().ListChannelDisplays(ctx, r.org, a[0])).print(e, e.printDisplays)
 		}
@@ -172,7 +173,7 @@ func typeChannel(e *env) *cobra.Command {
 }
 
 func (e *env) saveDisplay(ctx context.Context, r *remote, c *cobra.Command, typ string, display client.ChannelDisplay, f displayFlags) error {
-	change := client.ChannelDisplays{Channels: []client.ChannelDisplay{display}, Past: f.past}
+	change := client.ChannelDisplays{Channels: []client.ChannelDisplay{display}, Past: f.past, ChangedAt: f.changedAt.Time}
 	saved, err := r.api().PutChannelDisplays(ctx, r.org, typ, change)
 	if err == nil && c.Flags().Changed("since") {
 		return e.backfill(ctx, r, typ, client.NewBackfill{Channel: display.Channel, Since: f.since.Time, Replace: f.replace}, f.yes)

@@ -38,6 +38,7 @@ func checkCapacity(ctx context.Context, r *remote, all map[string][]string) (sta
 		}
 		for _, x := range preview.Stated {
 			s := readingfile.Statement{Device: x.Device, Channel: x.Channel, Kind: reading.Kind(x.Kind), Converted: x.Converted, Unit: x.Unit}
+			s.Instead = x.Instead
 			for _, e := range x.EarlierUnits {
 				s.Earlier = append(s.Earlier, readingfile.EarlierUnit{Before: e.Before.UnixMilli(), Unit: e.Unit})
 			}

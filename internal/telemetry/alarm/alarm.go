@@ -92,6 +92,7 @@ type Alarm struct {
 	Source         string    `json:"device" doc:"TYPE:ID, or a topic."`
 	Severity       string    `json:"severity" enum:"low,medium,high"`
 	Summary        string    `json:"summary"`
+	Inputs         string    `json:"inputs,omitempty" doc:"For a computed channel, what its formula read then, as in: celsius -12, door closed."`
 	State          string    `json:"state" enum:"active,acknowledged,cleared"`
 	Raised         time.Time `json:"raised"`
 	Cleared        time.Time `json:"cleared,omitzero"`

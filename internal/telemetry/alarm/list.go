@@ -232,5 +232,6 @@ func (s *Service) Get(ctx context.Context, a iam.Actor, org auth.OrgID, id strin
 			all[0].AcknowledgedBy = strings.TrimSuffix(all[0].AcknowledgedBy, id) + c.Label
 		}
 	}
+	s.AddInputs(ctx, a, org, all)
 	return all[0], nil
 }

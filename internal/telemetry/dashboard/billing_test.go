@@ -202,7 +202,7 @@ func TestADownloadHasTheReadingsForABill(t *testing.T) {
 	}
 	w.equal(readings(dayOf(1, 16), dayOf(4, 16)), "9150–9310 start, 9310–9590, 9590–112, 112–262 end")
 	w.equal(readings(dayOf(2, 8), dayOf(2, 15)), "9380–9450 both")
-	w.equal(readings(dayOf(3, 10), dayOf(4, 1)), "–112") // between two meters, nothing can be interpolated
+	w.equal(readings(dayOf(3, 10), dayOf(4, 1)), "9680–112 start") // up to the stated exchange
 }
 
 // unit states the unit and the scale of a type's counter.

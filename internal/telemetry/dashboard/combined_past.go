@@ -13,6 +13,7 @@ import (
 // A combinedSeries has the total of a fleet in each step. A device counts with its last earlier value
 // until it is silent, so that a sum does not dip between its reports.
 type combinedSeries struct {
+	shares []stepShares
 	sampler
 	totals   []total
 	reported []bool // some device has a reading in the step
@@ -63,6 +64,7 @@ func (l *loader) combinedPast(ctx context.Context, c *Content, line *Line) (*com
 		sampler:  sampler{Steps: steps, perStep: line.perStep, weighted: line.weighted, until: l.until()},
 		totals:   make([]total, steps.count()),
 		reported: make([]bool, steps.count()),
+		shares:   make([]stepShares, steps.count()),
 	}
 	step := r.Grid.Step
 	if line.weighted { // then months are read whole
@@ -127,6 +129,27 @@ func (f *fleetChannel) silenceOf(name tsdb.Name, points []tsdb.Point, step int64
 func (s *combinedSeries) add(step int, p *tsdb.Point, reported bool) {
 	s.totals[step].add(p)
 	s.reported[step] = s.reported[step] || reported
+	x := &s.shares[step]
+	x.sum, x.all, x.widest, x.partial = x.sum+p.Mean()*s.share, x.all+s.share, max(x.widest, s.share), x.partial || s.share < 1
+}
+
+// stepShares weighs the devices' averages by the shares of a step in which they have reported, such as up to a hand-over.
+type stepShares struct {
+	sum, all, widest float64
+	partial          bool
+}
+
+// correct changes the sum or the mean of all devices, if some have only a part of the step. Time without any device is left out.
+func (x stepShares) correct(p tsdb.Point, how string) tsdb.Point {
+	if !x.partial || how != Sum && how != Mean {
+		return p
+	}
+	value := x.sum / x.widest
+	if how == Mean {
+		value = x.sum / x.all
+	}
+	p.Sum, p.Min, p.Max = value, value, value
+	return p
 }
 
 // result returns the points, and the fewest devices that one of them has. After a device has gone silent, the line
@@ -137,7 +160,7 @@ func (s *combinedSeries) result(how string) (points []tsdb.Point, fewest int) {
 	for i := range s.totals {
 		t := &s.totals[i]
 		if s.reported[i] || t.count > 0 && t.count == previous {
-			points = append(points, t.point(how, s.Edges[i]))
+			points = append(points, s.shares[i].correct(t.point(how, s.Edges[i]), how))
 			previous, fewest = t.count, min(fewest, t.count)
 		}
 	}

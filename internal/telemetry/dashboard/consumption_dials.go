@@ -59,6 +59,9 @@ func (m *measurement) readDial(factor float64, onChange bool) {
 		if !isOwn || at > m.now {
 			continue
 		}
+		if m.share.lacks(at, at+1) && slices.ContainsFunc(m.counter.shifts, func(s sample) bool { return s.at == at }) {
+			at-- // the next meter is the next customer's
+		}
 		if r := m.counter.readingAt(at, onChange); r.known {
 			r.value = tidy(r.value * factor)
 			m.dial[i] = r

@@ -246,7 +246,9 @@ func (m *measurement) countSamples(source meterSource, name tsdb.Name, silence i
 		m.spread(from, to, amount*factor)
 	})
 	m.takeFindings(name, factor)
-	m.readDial(factor, silence == never)
+	if !m.share.partly || source.display.Formula == nil { // a running total has no dial, and has other customers' amounts
+		m.readDial(factor, silence == never)
+	}
 }
 
 // finishDevice notes what is missing or doubtful about a device. Its readings cover a span in each of their units.

@@ -13,6 +13,7 @@ func (c *counter) applyExchanges(exchanges []MeterExchange) {
 		if first == 0 || first == len(c.samples) {
 			continue
 		}
+		first += c.addStated(x, first)
 		shift := x.OldReading - x.NewReading
 		for i := first; i < len(c.samples); i++ {
 			c.samples[i].value = tidy(c.samples[i].value + shift)
@@ -21,6 +22,19 @@ func (c *counter) applyExchanges(exchanges []MeterExchange) {
 		c.shifts = append(c.shifts, sample{at, shift})
 		c.findings = append(c.findings, finding{kind: statedExchange, from: c.samples[first-1].at, to: at, at: at})
 	}
+}
+
+// addStated makes samples of an exchange's two readings, if they fit between two that are days apart. So what each meter has counted
+// stays on its side of the date. It returns how many it has put before the new meter's first sample.
+func (c *counter) addStated(x MeterExchange, first int) int {
+	at, before, after := x.Time.UnixMilli(), c.samples[first-1], c.samples[first]
+	isBetween := before.at < at-1 && at < after.at && after.at-before.at > 2*oneDay.Milliseconds()
+	if !isBetween || x.OldReading < c.shown(before) || x.NewReading > c.shown(after) {
+		return 0
+	}
+	zero := before.value - c.shown(before)
+	c.samples = slices.Insert(c.samples, first, sample{at - 1, tidy(zero + x.OldReading)}, sample{at, tidy(zero + x.NewReading)})
+	return 1
 }
 
 // firstAfter returns the first sample of the new meter. People rarely know the minute, so that is the

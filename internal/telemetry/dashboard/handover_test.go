@@ -417,9 +417,9 @@ func TestHandoverRequests(t *testing.T) {
 	must(try(toAnn))
 	_, err := try(devices.NewHandover{To: "bob", Metadata: `{"tenant": "bob"}`})
 	w.refused(err, errs.Invalid, "is in: ann, house")
-	toBob := devices.NewHandover{To: "bob", From: []string{"ann"}, Metadata: `{"tenant": "bob"}`, Date: w.minute(1)}
+	toBob := devices.NewHandover{To: "bob", From: []string{"ann"}, Metadata: `{"tenant": "bob"}`, Date: w.minute(1).Add(-time.Millisecond)}
 	_, err = try(toBob)
-	w.refused(err, errs.Conflict, "date must be after")
+	w.refused(err, errs.Conflict, "date must not be before")
 	_, err = try(devices.NewHandover{To: "rival", From: []string{"ann"}})
 	w.refused(err, errs.Invalid, "still meets")
 	toBob.Date = w.minute(3)
@@ -484,4 +484,42 @@ func TestHandedOverMeterInADownload(t *testing.T) {
 			t.Errorf("%s has the readings %s, want %s", customer, got, want)
 		}
 	}
+}
+
+// A meter that is read monthly is exchanged on the day on which its flat is handed over.
+func TestExchangeOnTheDayOfAHandover(t *testing.T) {
+	w := newWorld(t)
+	w.meter("flat", "kWh")
+	w.reports("flat", monthly(1, 1800, 2100, 200, 400))
+	w.group("ann")
+	w.group("bob")
+	meter := records.DeviceName{Type: "flat", ID: "1"}
+	w.check(w.Devices.ChangeGroupDevices(t.Context(), w.owner, w.org, "ann", []records.DeviceName{meter}, nil))
+	must(w.CreateExchange(t.Context(), w.owner, w.org, MeterExchange{Source: "flat:1", Channel: "power", Time: dayOf(2, 21), OldReading: 2110}))
+	w.group("wrong")
+	w.handOver(meter, "wrong", dayOf(2, 21), "ann")
+	w.handOver(meter, "bob", dayOf(2, 21), "wrong")
+	for customer, want := range map[string]string{"ann": "10 2100 2110", "bob": "200 0 200", "wrong": ""} {
+		p := barsOf("flat", Month)
+		p.Unit, p.Sources[0].Combine, p.Sources[0].Group = "kWh", Sum, customer
+		file := w.download(Period{From: dayOf(2, 1), To: dayOf(3, 1)}, p)
+		cells := slices.Concat(file["Total (kWh)"], file["Start reading of 1 (kWh)"], file["End reading of 1 (kWh)"])
+		w.equal(strings.Join(strings.Fields(strings.Join(cells, " ")), " "), want)
+	}
+}
+
+// One of two meters reports for only one week of a month.
+func TestAverageOfASumCountsEachMeterForItsTime(t *testing.T) {
+	w := newWorld(t)
+	for typ, x := range map[string]struct{ days, kW int }{"house": {28, 2}, "site": {7, 8}} {
+		w.meter(typ, "kW")
+		var readings []tsdb.Reading
+		for hour := range 24 * x.days {
+			at := dayOf(2, 29-x.days).Add(time.Duration(hour) * time.Hour).UnixMilli()
+			readings = append(readings, tsdb.Reading{Name: tsdb.Name{Source: typ + ":1", Channel: "load"}, Time: at, Value: float64(x.kW)})
+		}
+		must(w.History.Store.Append(t.Context(), w.org, readings, nil))
+	}
+	p := Panel{Kind: KindSeries, Step: Month, Sources: []PanelSource{{Channel: "load", Combine: Sum}}}
+	w.near(w.during(Period{From: dayOf(2, 1), To: dayOf(3, 1)}, p).Lines[0].Points[0].Mean(), 4, "2 kW, and 8 kW for a quarter of the time")
 }

@@ -7,6 +7,9 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
+// wholeShare is from which share of a step on a device counts for all of it.
+const wholeShare = 0.98
+
 // A sampler finds the value of a device in each step.
 type sampler struct {
 	Steps
@@ -18,6 +21,7 @@ type sampler struct {
 	approximate bool  // so is some average by time
 	earliest    int64 // no value of the latest device is from before this time; never if it had none
 	own, held   tsdb.Point
+	share       float64 // of its step for which the latest value is an average by time
 }
 
 // each calls fn for the steps in which a device has a value: its own or, unless it is silent by the step's end, the last
@@ -31,7 +35,7 @@ func (s *sampler) each(points []tsdb.Point, silence int64, to unit.Conversion, f
 	}
 	for i := range s.count() {
 		start, end := s.Edges[i], s.Edges[i+1]
-		s.own.Count = 0
+		s.own.Count, s.share = 0, 1
 		for ; len(points) > 0 && points[0].Time < end; points = points[1:] {
 			s.own = s.own.Plus(points[0])
 		}
@@ -46,6 +50,13 @@ func (s *sampler) each(points []tsdb.Point, silence int64, to unit.Conversion, f
 		}
 		trace := s.own.Trace
 		s.noteOwn(start, before, silence)
+		if s.weighted && silence != never && trace != nil && s.own.Count > 1 {
+			spacing := (trace.LastAt - trace.FirstAt) / (s.own.Count - 1)
+			share := float64(trace.LastAt-trace.FirstAt+spacing) / float64(max(min(end, s.until)-start, 1))
+			if share < wholeShare && share > 0 && end-start-(trace.LastAt-trace.FirstAt) > 2*spacing {
+				s.share = share
+			}
+		}
 		convert(&s.own, to)
 		last := s.own.Mean()
 		if trace != nil {

@@ -53,7 +53,7 @@ func (s *Service) Capacity(
 			return nil, 0, err
 		}
 		c := SourceCapacity{Source: source, Available: tsdb.MaxPerSource - len(names)}
-		if c.Stated, err = stated.of(ctx, source, w); err != nil {
+		if c.Stated, err = stated.of(ctx, source, w, names); err != nil {
 			return nil, 0, err
 		}
 		for _, channel := range w.Channels {
@@ -77,22 +77,25 @@ type statements struct {
 }
 
 // of returns the statements about those of a source's channels that have a meaning or a unit.
-func (x statements) of(ctx context.Context, source string, w SourceChannels) (all []readingfile.Statement, err error) {
+func (x statements) of(ctx context.Context, source string, w SourceChannels, present []tsdb.Name) (all []readingfile.Statement, err error) {
 	for names := range slices.Chunk(w.Channels, iam.MaxLimit) {
 		var channels []Channel
 		for _, name := range names {
-			channels = append(channels, Channel{tsdb.Name{Source: source, Channel: name}, x.r})
+			channels = append(channels, Channel{tsdb.Name{Source: source, Channel: channelFor(name, w.Channels, present)}, x.r})
 		}
 		displays, err := x.r.Displays(ctx, channels...)
 		if err != nil {
 			return nil, err
 		}
-		for _, c := range channels {
+		for i, c := range channels {
 			d := displays[c.Name]
 			if d.Meaning == nil && d.Unit == "" {
 				continue
 			}
-			s := readingfile.Statement{Device: w.Source, Channel: c.Channel, Unit: d.Unit}
+			s := readingfile.Statement{Device: w.Source, Channel: names[i], Unit: d.Unit}
+			if c.Channel != names[i] && d.Unit != "" {
+				s.Instead = c.Channel
+			}
 			if m := d.Meaning; m != nil {
 				s.Kind, s.Converted = m.Kind, m.Scales() || len(m.Missing) > 0
 			}
@@ -103,6 +106,20 @@ func (x statements) of(ctx context.Context, source string, w SourceChannels) (al
 		}
 	}
 	return all, nil
+}
+
+// channelFor returns the channel energy for the title "energy [Wh]", if the source has only that one, and the file has no other for it.
+func channelFor(title string, titles []string, present []tsdb.Name) string {
+	has := func(channel string) bool {
+		_, found := slices.BinarySearchFunc(present, channel, compareChannel)
+		return found
+	}
+	name := readingfile.WithoutUnit(title)
+	isRival := func(other string) bool { return other != title && readingfile.WithoutUnit(other) == name }
+	if name == title || has(title) || !has(name) || slices.ContainsFunc(titles, isRival) {
+		return title
+	}
+	return name
 }
 
 func (x statements) earlierUnits(ctx context.Context, name tsdb.Name) (all []readingfile.EarlierUnit, err error) {

@@ -189,7 +189,7 @@ func TestUnitStaysWithItsReadings(t *testing.T) {
 	state := func(unit string, scale float64, past Past) string {
 		ctx, warnings := warning.Collect(t.Context())
 		displays := map[string]Display{"n": {Unit: unit, Meaning: &reading.Meaning{Scale: scale}}}
-		if err := h.SetTypeDisplaysWithPast(ctx, h.root, recordedOrg, "meter", displays, past); err != nil {
+		if err := h.SetTypeDisplaysWithPast(ctx, h.root, recordedOrg, "meter", displays, PastStatement{Past: past}); err != nil {
 			return err.Error()
 		}
 		return warnings.String()
@@ -219,4 +219,24 @@ func TestUnitStaysWithItsReadings(t *testing.T) {
 	check(state("m³", 0.001, PastUnstated), "are in Wh", 500, 1)
 	check(state("m³", 0.001, PastConvert), "cannot be converted", 500, 1)
 	check(state("m³", 0.001, PastSame), "", 500, 0)
+}
+
+func TestDevicesChangedTheirUnitEarlier(t *testing.T) {
+	t.Parallel()
+	h := newMeters(t)
+	h.check(h.SetTypeDisplays(t.Context(), h.root, recordedOrg, "meter", map[string]Display{"n": {Unit: "Wh"}}))
+	_, before := quarterHours(5, 500)
+	changed, after := quarterHours(3, 0.5)
+	h.load(KeepStored, before)
+	h.load(KeepStored, after)
+	stated := PastStatement{PastConvert, time.UnixMilli(changed)}
+	h.check(h.SetTypeDisplaysWithPast(t.Context(), h.root, recordedOrg, "meter", map[string]Display{"n": {Unit: "kWh"}}, stated))
+	_, want := quarterHours(5, 0.5)
+	maps.Copy(want, after)
+	h.wantDays(want)
+	h.define("cost", "n * 2")
+	_, more := quarterHours(1, 1)
+	if _, said := h.load(KeepStored, more); !strings.Contains(said, "type channel meter cost --since") {
+		t.Errorf("the import says %q", said)
+	}
 }

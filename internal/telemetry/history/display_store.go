@@ -38,12 +38,15 @@ func (s *Service) TypeDisplays(ctx context.Context, a iam.Actor, org auth.OrgID,
 // SetTypeDisplays replaces the displays of the named channels of a type. A zero Display
 // removes one, except for its meaning and its formula. A channel need not have readings yet.
 func (s *Service) SetTypeDisplays(ctx context.Context, a iam.Actor, org auth.OrgID, typ string, displays map[string]Display) error {
-	return s.SetTypeDisplaysWithPast(ctx, a, org, typ, displays, PastUnstated)
+	return s.SetTypeDisplaysWithPast(ctx, a, org, typ, displays, PastStatement{})
 }
 
 // SetTypeDisplaysWithPast is SetTypeDisplays with a statement about those readings of the channels that are from before a change of unit.
 // Asking for their conversion takes the right to delete them.
-func (s *Service) SetTypeDisplaysWithPast(ctx context.Context, a iam.Actor, org auth.OrgID, typ string, displays map[string]Display, past Past) error {
+func (s *Service) SetTypeDisplaysWithPast(
+	ctx context.Context, a iam.Actor, org auth.OrgID, typ string, displays map[string]Display, stated PastStatement,
+) error {
+	past := stated.Past
 	if err := s.Access.May(ctx, a, org, rbac.TypeWrite, rbac.WholeOrg); err != nil {
 		return err
 	}
@@ -65,7 +68,7 @@ func (s *Service) SetTypeDisplaysWithPast(ctx context.Context, a iam.Actor, org 
 	if err != nil {
 		return err
 	}
-	recorded, err := s.channelsWithOtherUnit(ctx, org, typ, displays, past)
+	recorded, err := s.channelsWithOtherUnit(ctx, org, typ, displays, stated)
 	if err != nil {
 		return err
 	}
@@ -83,8 +86,11 @@ func (s *Service) SetTypeDisplaysWithPast(ctx context.Context, a iam.Actor, org 
 		if text := meaningChanges(channels, before, after); text != "" {
 			detail["meanings"] = safetext.Ellipsis(text, 2000)
 		}
-		if changes, err = noteUnitChanges(ctx, tx, org, typ, before, after, recorded, past); err != nil {
+		if changes, err = noteUnitChanges(ctx, tx, org, typ, before, after, recorded, stated); err != nil {
 			return err
+		}
+		if !stated.ChangedAt.IsZero() {
+			detail["changed_at"] = stated.ChangedAt.UTC()
 		}
 		if text := changes.describe(past); text != "" {
 			detail["past"] = safetext.Ellipsis(text, 2000)

@@ -166,3 +166,14 @@ func (r *Reader) Inputs(ctx context.Context, source, computed string) ([]Channel
 	unread := func(c Channel) bool { return c.Channel == computed || !slices.Contains(program.Channels, c.Channel) }
 	return slices.DeleteFunc(channels, unread), program, nil
 }
+
+// At returns the channel's last reading up to a time, and whether it has one.
+func (c Channel) At(ctx context.Context, at int64) (p tsdb.Point, found bool, err error) {
+	err = c.Read(ctx, func(v tsdb.View) error {
+		s, err := sampleBefore(v, at+1)
+		r := tsdb.Reading{Time: s.Time, Nanos: s.Nanos, Value: s.Number, Residue: s.Residue, Text: s.Text}
+		p, found = r.Point(), s.Exists
+		return err
+	})
+	return p, found, err
+}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/formula"
@@ -123,4 +124,24 @@ func unitCure(text, input, from, to string) string {
 		return fmt.Sprintf("for %s, write %s * 1.8 + 32", to, input)
 	}
 	return ""
+}
+
+// warnOfUncomputed says which computed channels lack the readings that an import has added.
+func (s *Service) warnOfUncomputed(ctx context.Context, org auth.OrgID, readings []tsdb.Reading, outcomes []reading.Outcome) {
+	added := map[string][]tsdb.Correction{} // by type, one for each channel
+	for i := range readings {
+		typ, _, _ := strings.Cut(readings[i].Source, ":")
+		isKnown := func(c tsdb.Correction) bool { return c.Name.Channel == readings[i].Channel }
+		if outcomes[i] == reading.Stored && (i == 0 || readings[i].Name != readings[i-1].Name || outcomes[i-1] != reading.Stored) &&
+			!slices.ContainsFunc(added[typ], isKnown) {
+			added[typ] = append(added[typ], tsdb.Correction{Name: readings[i].Name})
+		}
+	}
+	for typ, channels := range added {
+		readers, _ := s.formulasReading(ctx, org, channels) // the readings are stored in any case
+		for _, p := range readers {
+			warning.From(ctx).Add("the computed channel " + reading.QuoteChannel(p.Channels[0]) + " lacks the new readings until you run: " +
+				"keepmq type channel " + safetext.ShellWords(typ, p.Channels[0]) + " --since 90d")
+		}
+	}
 }

@@ -208,6 +208,7 @@ func (s *Service) importReadings(ctx context.Context, a iam.Actor, org auth.OrgI
 	if err != nil {
 		return nil, err
 	}
+	s.warnOfUncomputed(ctx, org, others, appended)
 	for i := range outcomes {
 		if outcomes[i] == "" {
 			outcomes[i], appended = appended[0], appended[1:]

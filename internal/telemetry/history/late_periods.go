@@ -148,6 +148,7 @@ func (s *Service) computeLateSome(ctx context.Context, org auth.OrgID, now time.
 	if err != nil || len(due) == 0 || s.isPaused(org) {
 		return err
 	}
+	s.awaitRecorded(ctx, org) // the rest of a round may still be queued
 	var found findings
 	err = s.holdBatches(ctx, org, func() error { return s.computeLateSlice(ctx, org, now, &found) })
 	if r, running := s.running.Load(org); running && len(found.problems) > 0 {

@@ -135,6 +135,13 @@ func recordedTime(v tsdb.View) (tsdb.Span, error) {
 	if err != nil && !errors.Is(err, errFound) {
 		return recorded, err
 	}
+	days, err := v.Aggregate(recorded.To, math.MaxInt64, tsdb.Grid{Step: dayMillis}, math.MaxInt) // a late reading may be older than aggregates
+	if err != nil {
+		return recorded, err
+	}
+	for _, day := range days {
+		recorded.To = max(recorded.To, day.Time+1)
+	}
 	last, exists, err := v.Last()
 	if exists {
 		include([]tsdb.Point{last})

@@ -58,6 +58,9 @@ func (c UnitChange) advice() string {
 		return text
 	case c.Conversion.Factor != 0:
 		text += fmt.Sprintf("; keepmq type channel with --past convert multiplies them by %v", c.Conversion.Factor)
+		if c.Type != "" {
+			text += ", and with --changed-at only those before the devices really changed"
+		}
 	}
 	return text + "; if they were in today's unit all along, give keepmq type channel --past same"
 }
@@ -135,7 +138,7 @@ func (s *Service) warnOfEarlierUnits(ctx context.Context, org auth.OrgID, readin
 
 // readUnitChanges returns those that meet an SQL condition, whose arguments begin with $2.
 func readUnitChanges(ctx context.Context, from store.Viewer, org auth.OrgID, where string, args ...any) (UnitChanges, error) {
-	const q = `SELECT channel, type, source, at_ms, at_ms, unit, next_unit, factor, shift, converting FROM unit_change WHERE org = $1 AND `
+	const q = `SELECT channel, type, source, at_ms, stamp, unit, next_unit, factor, shift, converting FROM unit_change WHERE org = $1 AND `
 	fields := func(c *UnitChange) []any {
 		x := &c.Conversion
 		return []any{&c.Channel, &c.Type, &c.Source, &c.At, &x.Stamp, &c.Unit, &c.NextUnit, &x.Factor, &x.Offset, &c.converting}
@@ -146,8 +149,8 @@ func readUnitChanges(ctx context.Context, from store.Viewer, org auth.OrgID, whe
 const whereUnitChange = ` WHERE org = $1 AND channel = $2 AND type = $3 AND source = $4`
 
 func (c UnitChange) insert(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
-	const insert = `INSERT INTO unit_change (org, channel, type, source, at_ms, unit, next_unit, factor, shift, converting)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10) ON CONFLICT DO NOTHING`
+	const insert = `INSERT INTO unit_change (org, channel, type, source, at_ms, unit, next_unit, factor, shift, converting, stamp)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $5) ON CONFLICT DO NOTHING`
 	factor, shift := reading.FormatNumber(c.Conversion.Factor, 0), reading.FormatNumber(c.Conversion.Offset, 0)
 	if err := store.Exec(ctx, tx, insert, org, c.Channel, c.Type, c.Source, c.At, c.Unit, c.NextUnit, factor, shift, c.converting); err != nil {
 		return err

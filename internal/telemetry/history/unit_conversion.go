@@ -23,6 +23,12 @@ import (
 // A Past is the owner's statement about the readings from before a change of unit.
 type Past string
 
+// A PastStatement may also say when the devices of a type changed to its present unit, if that was before the type did.
+type PastStatement struct {
+	Past      Past
+	ChangedAt time.Time
+}
+
 // The statements.
 const (
 	PastUnstated Past = ""
@@ -36,8 +42,9 @@ const conversionSlice = 2 * time.Second
 // noteUnitChanges records how new displays change units, and what the owner states about the past. recorded has the
 // channels that have readings. It returns the changes that the channels have afterwards.
 func noteUnitChanges(
-	ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, before, after map[string]Display, recorded []string, past Past,
+	ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, before, after map[string]Display, recorded []string, stated PastStatement,
 ) (left UnitChanges, err error) {
+	past := stated.Past
 	for _, channel := range recorded {
 		all, err := readUnitChanges(ctx, tx, org, `channel = $2`, channel)
 		if err != nil {
@@ -53,6 +60,9 @@ func noteUnitChanges(
 			}
 			all = append(all, c)
 		}
+		if err := all.restate(ctx, tx, org, stated.ChangedAt); err != nil {
+			return nil, err
+		}
 		for i := range all {
 			if err := all[i].state(ctx, tx, org, past); err != nil {
 				return nil, err
@@ -63,6 +73,23 @@ func noteUnitChanges(
 		}
 	}
 	return left, nil
+}
+
+// restate gives the last change another time, unless that is zero.
+func (all UnitChanges) restate(ctx context.Context, tx *store.Tx, org auth.OrgID, changedAt time.Time) error {
+	n, at := len(all), changedAt.UnixMilli()
+	switch {
+	case changedAt.IsZero():
+		return nil
+	case n == 0 || all[n-1].Type == "" || all[n-1].converting:
+		return errs.E(errs.Invalid, "changed_at: the type has no change of unit that is left to convert; give it with the new unit, and without a new scale")
+	case at > time.Now().UnixMilli() || at <= 0 || n > 1 && at <= all[n-2].At:
+		return errs.E(errs.Invalid, "changed_at must be in the past, and after any earlier change of the unit")
+	}
+	c := &all[n-1]
+	err := store.Exec(ctx, tx, `UPDATE unit_change SET at_ms = $6`+whereUnitChange+` AND at_ms = $5`, org, c.Channel, c.Type, c.Source, c.At, at)
+	c.At = at
+	return err
 }
 
 // state applies the owner's statement to a change.
@@ -98,7 +125,7 @@ func (all UnitChanges) describe(past Past) string {
 // channelsWithOtherUnit returns the channels that have readings on devices of a type, and that a statement or a new unit among some displays is about.
 // Other changes of a type do not depend on the history being reachable.
 func (s *Service) channelsWithOtherUnit(
-	ctx context.Context, org auth.OrgID, typ string, displays map[string]Display, past Past,
+	ctx context.Context, org auth.OrgID, typ string, displays map[string]Display, stated PastStatement,
 ) (recorded []string, err error) {
 	ctx = iam.ForOrg(ctx, org)
 	before, err := store.Read(ctx, s.DB, func(tx *store.Tx) (map[string]Display, error) { return readDisplays(ctx, tx, org, typ) })
@@ -106,7 +133,9 @@ func (s *Service) channelsWithOtherUnit(
 		return nil, err
 	}
 	displays = maps.Clone(displays)
-	maps.DeleteFunc(displays, func(channel string, d Display) bool { return past == PastUnstated && d.Unit == before[channel].Unit })
+	maps.DeleteFunc(displays, func(channel string, d Display) bool {
+		return stated == PastStatement{} && d.Unit == before[channel].Unit
+	})
 	if len(displays) == 0 {
 		return nil, nil
 	}

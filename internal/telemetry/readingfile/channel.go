@@ -196,6 +196,10 @@ func (n *namer) channelOf(s *stream, column *streamColumn) *channel {
 		name = "value"
 	}
 	key := [2]string{device, n.rename(name)}
+	if instead := n.stated[key].Instead; instead != "" {
+		n.namingNotes.add(column.at, "instead", "Columns such as %s go to the channel without the unit, %s", quote(key[1]), quote(instead))
+		key[1] = instead
+	}
 	c := n.channels[key]
 	if c == nil {
 		c = &channel{device: key[0], name: key[1]}

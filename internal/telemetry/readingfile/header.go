@@ -229,7 +229,7 @@ func (t *table) layOut(columns []role, o *Options) {
 		case r == ignoredRole:
 			t.ignore(i)
 		case i == value:
-			g.values = append(g.values, column{index: i})
+			g.values = append(g.values, column{index: i, unit: unitInTitle(title)})
 		case r == valueRole:
 			g.values = append(g.values, column{index: i, title: t.uniqueTitle(i, seen)})
 		}
@@ -252,12 +252,16 @@ func (t *table) findNames(columns []role) (value int) {
 	if i := t.find("channel"); i != none && columns[i] == seriesRole {
 		series = i
 	}
+	titled := t.find("value")
+	if titled == none && series != none && series == t.find("channel") {
+		titled = slices.IndexFunc(t.titles, func(title string) bool { return strings.EqualFold(WithoutUnit(title), "value") })
+	}
 	switch {
 	case t.entity != none && t.find("entity_id") == t.entity && t.find("state") != none:
 		value = t.find("state")
 		t.entityIsChannel, t.decimalPoint = true, true
-	case series != none && t.find("value") != none:
-		value, t.series = t.find("value"), []int{series}
+	case series != none && titled != none:
+		value, t.series = titled, []int{series}
 	}
 	isLong := t.series != nil && series == t.find("channel")
 	t.isExport = slices.Equal(t.titles, exportTitles)

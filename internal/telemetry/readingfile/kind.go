@@ -121,7 +121,9 @@ type Statement struct {
 	Kind            reading.Kind
 	Converted       bool // the type has a scale, an offset or values that mean "no reading"
 	Unit            string
-	Earlier         []EarlierUnit // oldest first
+	// Instead is the device's channel that a title with a unit stands for, as energy for "energy [Wh]". The rest is about that one.
+	Instead string
+	Earlier []EarlierUnit // oldest first
 }
 
 // Apply checks the file again with the kinds and units that its channels have. An export says itself what its values are.
@@ -135,6 +137,11 @@ func (f *File) Apply(all []Statement, progress func(float64) error) error {
 	f.stated = map[[2]string]Statement{}
 	for _, s := range all {
 		f.stated[[2]string{s.Device, s.Channel}] = s
+		if s.Instead != "" {
+			own := s
+			own.Channel, own.Instead = s.Instead, ""
+			f.stated[[2]string{s.Device, own.Channel}] = own
+		}
 	}
 	if err := f.findMistakes(progress); err != nil {
 		return err

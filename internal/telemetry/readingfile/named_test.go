@@ -47,6 +47,7 @@ func TestUnitsAreConvertedOrRefused(t *testing.T) {
 		"title in words":       {"time,Wasser in l\n" + at + ",1500", "m³", renamed("Wasser in l"), converted},
 		"title's last word":    {"time,energy_wh\n" + at + ",1500", "kWh", renamed("energy_wh"), converted},
 		"title and --unit":     {"time,x (Wh)\n" + at + ",1500", "", Options{Rename: map[string]string{"x (Wh)": "e"}, Units: []string{"kWh"}}, converted},
+		"title of the values":  {"time,channel,value (Wh)\n" + at + ",e,1500", "kWh", Options{}, converted},
 		"name of a series":     {"time,channel,value\n" + at + ",x [Wh],1500", "kWh", renamed("x [Wh]"), converted},
 		"column":               {"time,channel,value,Unit\n" + at + ",e,1500,Wh\n" + later + ",e,2,kWh", "kWh", Options{}, converted + " 11:00=2"},
 		"column, no own unit":  {"time,channel,value,Unit\n" + at + ",e,1500,Wh\n" + later + ",e,2,kWh", "", Options{}, "d/e 10:00=1500 11:00=2000"},

@@ -51,6 +51,15 @@ func unitInTitle(title string) string {
 	return ""
 }
 
+// WithoutUnit returns a title without the unit in brackets at its end, or else as it is.
+func WithoutUnit(title string) string {
+	start := strings.LastIndexAny(title, "([")
+	if start < 1 || !strings.HasSuffix(title, ")") && !strings.HasSuffix(title, "]") || unitInTitle(title[start:]) == "" {
+		return title
+	}
+	return strings.TrimSpace(title[:start])
+}
+
 // isTitleIn reports whether a title is among some that are written in lower case, with underscores for blanks.
 func isTitleIn(titles map[string]bool, title string) bool {
 	return titles[strings.ReplaceAll(strings.ToLower(title), " ", "_")]
@@ -131,7 +140,7 @@ func (c caption) applyTo(t *table, o *Options) {
 		}
 		for n := range g.values {
 			if unitInTitle(g.values[n].title) == "" {
-				g.values[n].unit = c.unit
+				g.values[n].unit = cmp.Or(g.values[n].unit, c.unit)
 			}
 		}
 	}

@@ -100,7 +100,8 @@ func (w *weigher) weigh(a *aggregation, points []Point) error {
 			p.Estimated = x.estimated
 		}
 		beforeGap := i+1 == len(points) || w.weights[i+1].start > x.end
-		if beforeGap && p.Trace == nil && x.first.count > 0 {
+		afterGap := x.lead > x.first.at-x.start && 10*x.covered < 9*(x.end-x.start)
+		if (beforeGap || afterGap) && p.Trace == nil && x.first.count > 0 {
 			p.Trace = &Trace{Count: p.Count, FirstAt: x.first.at, LastAt: x.last.lastAt, First: x.first.inner, Last: x.last.last, Unordered: true}
 		}
 	}

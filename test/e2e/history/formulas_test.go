@@ -42,7 +42,7 @@ func TestComputedChannel(t *testing.T) {
 	d.Server.Kill()
 	d.Start()
 	d.Send(`{"celsius": -12}`)
-	await("active .*Too warm", "alarm", "list")
+	await("active .*Too warm.*From celsius -12.*, door closed", "alarm", "list")
 	limit(-5)
 	d.Send(`{"celsius": -12}`)
 	await("cleared .*Too warm", "alarm", "list", "--all")

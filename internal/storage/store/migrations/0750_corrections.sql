@@ -12,6 +12,7 @@ CREATE TABLE unit_change (
     type       TEXT    NOT NULL,
     source     TEXT    NOT NULL,
     at_ms      BIGINT  NOT NULL,
+    stamp      BIGINT  NOT NULL, -- orders the conversions of a channel
     unit       TEXT    NOT NULL,
     next_unit  TEXT    NOT NULL,
     factor     TEXT    NOT NULL,
