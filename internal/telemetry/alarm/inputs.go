@@ -60,7 +60,8 @@ func (s *Service) inputsOf(ctx context.Context, reader *history.Reader, x *Alarm
 		if err != nil {
 			return "", err
 		}
-		if d := displays[input.Name]; found {
+		if found {
+			d := displays[input.Name]
 			texts = append(texts, d.Label+" "+d.Text(p))
 		}
 	}

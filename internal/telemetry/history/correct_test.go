@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/warning"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -196,7 +197,7 @@ func TestUnitStaysWithItsReadings(t *testing.T) {
 	}
 	check := func(said, want string, value float64, marks int) {
 		t.Helper()
-		changes, err := readUnitChanges(t.Context(), h.DB, recordedOrg, `channel = $2`, "n")
+		changes, err := readUnitChanges(iam.ForOrg(t.Context(), recordedOrg), h.DB, recordedOrg, `channel = $2`, "n")
 		h.check(err)
 		if !strings.Contains(said, want) || len(changes) != marks {
 			t.Fatalf("%d marks after %q, want %d after %q", len(changes), said, marks, want)
