@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/server/catalog"
 	"github.com/keepmq/keepmq/internal/storage/resource"
@@ -44,6 +45,16 @@ var grants = map[string]grant{
 	"dashboard_group.group_id": func(n namesake) func() bool {
 		path := n.dashboard(object{"audience": "groups", "groups": []string{n.name}})
 		return func() bool { return n.keyFor(n.name).try("GET "+path, nil).ok() }
+	},
+	"handover_group.group_id": func(n namesake) func() bool {
+		former, yesterday := "of-"+n.name+":meter", time.Now().Add(-24*time.Hour).UnixMilli()
+		n.operator.succeeds("POST /types", object{"id": "of-" + n.name})
+		n.createDeviceOf(n.name, former)
+		n.operator.succeeds("POST /readings", object{"device": former, "channel": "kwh", "times": []int64{yesterday}, "values": []int{4711}})
+		n.operator.succeeds("POST "+devicePath(former)+"/handovers", object{"to": "north", "from": []string{n.name}, "metadata": object{"customer": "north"}})
+		return func() bool {
+			return strings.Contains(n.keyFor(n.name).try("GET /readings/export?since=2020-01-01T00:00:00Z", nil).body, "4711")
+		}
 	},
 	"dashboard_link.group_id":     func(n namesake) func() bool { return n.link(object{"group": n.name}) },
 	"dashboard_link.device":       func(n namesake) func() bool { return n.link(object{"device": n.device}) },
