@@ -9,13 +9,17 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
+// maxRoundRetries ends the retries after about an hour, since a recorder that has stopped never takes the periods.
+const maxRoundRetries = int(time.Hour / (formula.RoundSpan / 3))
+
 // openRounds has the moments whose formulas wait for the rest of a round. Nearly all get it at once. The others are passed
 // to the job for late readings, which computes them from the history. After a crash in between they stay gaps.
 type openRounds struct {
-	mu      sync.Mutex
-	waiting map[tsdb.Name]openRound // by computed channel
-	missed  latePeriods
-	isTimed bool // a call of passOverdue is due
+	mu       sync.Mutex
+	waiting  map[tsdb.Name]openRound // by computed channel
+	missed   latePeriods
+	isTimed  bool // a call of passOverdue is due
+	failures int  // passes that have failed in a row
 }
 
 type openRound struct {
@@ -72,6 +76,27 @@ func (o *openRounds) passOverdue(host calculatorHost) {
 	o.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), MaxLateWait)
 	defer cancel()
-	_ = missed.pass(ctx, host, &batch{}) // if the recorder has stopped, they stay gaps
+	o.settle(missed, missed.pass(ctx, host, &batch{}))
 	o.watch(host)
+}
+
+// settle keeps the periods that a host did not take, such as on a full disk, for the next pass.
+func (o *openRounds) settle(passed latePeriods, err error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if err == nil || o.failures >= maxRoundRetries {
+		o.failures = 0
+		return
+	}
+	o.failures++
+	if o.missed == nil {
+		o.missed = latePeriods{}
+	}
+	for source, period := range passed {
+		if newer, exists := o.missed[source]; exists {
+			period.From = min(period.From, newer.From)
+			period.To = max(period.To, newer.To)
+		}
+		o.missed[source] = period
+	}
 }
