@@ -3179,7 +3179,7 @@ type ListReadingsQuery struct {
 	Step         int64     // Aggregate by this many seconds, counted from 1970 in UTC. 0: the readings themselves.
 	Zone         string    // A time zone such as Europe/Berlin or +05:30. Steps then follow its clocks, and weeks start on Monday.
 	CalendarStep string    // In place of step: the months of the zone, or of UTC. The first and the last are cut to the period.
-	Average      string    // With time, each reading counts for as long as it held, as in dashboards, and the first and the last step are cut to the period. Default: readings, which count alike.
+	Average      string    // time: by how long each reading held, in steps cut to the period. Default: readings.
 }
 
 // ListReadings: query the readings of a channel, or their aggregates.

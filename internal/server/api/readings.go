@@ -189,7 +189,7 @@ func (s *server) listReadings(ctx context.Context, actor iam.Actor, in *struct {
 	Zone string `query:"zone" maxLength:"60" doc:"A time zone such as Europe/Berlin or +05:30. Steps then follow its clocks, and weeks start on Monday."`
 
 	CalendarStep string `query:"calendar_step" enum:"month" doc:"In place of step: the months of the zone, or of UTC. The first and the last are cut to the period."`
-	Average      string `query:"average" enum:"readings,time" doc:"With time, each reading counts for as long as it held, as in dashboards, and the first and the last step are cut to the period. Default: readings, which count alike."`
+	Average      string `query:"average" enum:"readings,time" doc:"time: by how long each reading held, in steps cut to the period. Default: readings."`
 }) (*body[list[Reading]], error) {
 	r, err := s.history.Reader(ctx, actor, in.org())
 	if err != nil {
