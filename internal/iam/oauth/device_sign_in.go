@@ -37,6 +37,9 @@ type SignInRequest struct {
 func (r *Service) AskSignIn(address, agent string) (device secret.String, x SignInRequest, err error) {
 	device = tokens.NewToken()
 	code := tokens.Random(userLetters, 8)
+	for r.waiting.has("user " + code) {
+		code = tokens.Random(userLetters, 8)
+	}
 	x = SignInRequest{Code: code[:4] + "-" + code[4:], Address: iam.Clip(address), Agent: iam.Clip(agent)}
 	now := r.core.Now()
 	if !r.waiting.add(&request{ends: now.Add(SignInRequestLife), address: x.Address, agent: x.Agent}, now, "user "+code, "device "+device.Reveal()) {

@@ -50,6 +50,11 @@ func (r *requests) add(x *request, now time.Time, names ...string) (ok bool) {
 			}
 		}
 	}
+	for _, name := range names {
+		if r.all[name] != nil {
+			return false // whoever approves the earlier request must not approve this one
+		}
+	}
 	if len(r.all)+len(names) > MaxRequests || r.from[x.address]+len(names) > MaxRequestsFrom {
 		return false
 	}
@@ -58,6 +63,13 @@ func (r *requests) add(x *request, now time.Time, names ...string) (ok bool) {
 		r.from[x.address]++
 	}
 	return true
+}
+
+// has reports whether a name is taken.
+func (r *requests) has(name string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.all[name] != nil
 }
 
 // drop forgets a name. mu is held.
