@@ -2,10 +2,27 @@ package embedded
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
+
+// wipes counts how often all records of an organisation were removed, as before a restore.
+//
+// The sweeper reads records outside the loop, which removes them later. A restore in between brings
+// other records under the same keys, and other reference counts. The disk also shows the old records
+// until the removal is committed. So the sweeper takes a mark before it reads, and the loop
+// acts on what was read only if no wipe was under way then, and none has begun since.
+type wipes struct {
+	begun, committed atomic.Int64
+}
+
+// mark is called before reading.
+func (w *wipes) mark() int64 { return w.committed.Load() }
+
+// since reports whether records that were read after a mark may have been wiped.
+func (w *wipes) since(mark int64) bool { return w.begun.Load() != mark }
 
 // drop is what Drop does.
 type drop struct {
@@ -56,6 +73,7 @@ func (d *drop) all(l *loop) {
 	for id := range d.o.wills {
 		l.dropWill(d.o, id)
 	}
+	l.e.wipes.begun.Add(1)
 	for _, kind := range orgKinds {
 		l.building.deletePrefix(orgKey(nil, kind, d.o.id))
 	}
@@ -71,6 +89,7 @@ func (d *drop) all(l *loop) {
 func (d *drop) finish(l *loop, err error) {
 	if d.owner.Kind == auth.AnyKind {
 		d.o.droppedRetained()
+		l.e.wipes.committed.Add(1)
 	}
 	d.waiter.finish(l, err)
 }

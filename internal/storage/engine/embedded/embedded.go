@@ -168,6 +168,7 @@ type Engine struct {
 	numbers  atomic.Uint64
 	recent   atomic.Int64 // bytes in all tails
 	deleting atomic.Int64 // calls that wait for a deletion to be durable
+	wipes    wipes
 	synced   engine.Durations
 
 	readers readers

@@ -215,3 +215,25 @@ func (e *Engine) Recent() int64 { return e.recent.Load() }
 
 // Flush moves what is in the logs into tables.
 func (e *Engine) Flush() error { return e.db.Flush() }
+
+// StopSweeper leaves the sweeper's work to the test.
+func (e *Engine) StopSweeper() { e.sweeper.stop() }
+
+// FindGarbage finds an ended session as the sweeper does, and returns the rest of that step.
+func (e *Engine) FindGarbage(t *testing.T) (finish func()) {
+	s := &sweeper{e: e, ctx: t.Context()}
+	mark := e.wipes.mark()
+	key, value, err := s.nextGarbage(kindKey(nil, keyGarbage))
+	if err != nil || key == nil {
+		t.Fatal("no ended session:", err)
+	}
+	return func() {
+		op, err := s.readGarbage(key, parseBequest(value), mark)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := e.loop.do(s.ctx, op, op.waiter); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

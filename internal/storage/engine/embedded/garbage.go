@@ -18,11 +18,12 @@ func (s *sweeper) garbage() (progress, error) {
 	outcome := taskDone
 	from := kindKey(nil, keyGarbage)
 	for {
+		mark := s.e.wipes.mark()
 		key, value, err := s.nextGarbage(from)
 		if err != nil || key == nil {
 			return outcome, err
 		}
-		op, err := s.readGarbage(key, parseBequest(value))
+		op, err := s.readGarbage(key, parseBequest(value), mark)
 		if err != nil {
 			return outcome, err
 		}
@@ -61,7 +62,7 @@ type remnant struct {
 }
 
 // readGarbage reads a chunk of the queue of an ended session.
-func (s *sweeper) readGarbage(key []byte, b bequest) (*bury, error) {
+func (s *sweeper) readGarbage(key []byte, b bequest, mark int64) (*bury, error) {
 	k, err := parseKey(key)
 	if err != nil {
 		return nil, err
@@ -70,7 +71,7 @@ func (s *sweeper) readGarbage(key []byte, b bequest) (*bury, error) {
 	if err != nil {
 		return nil, err
 	}
-	op := &bury{waiter: newWaiter(), o: o, drops: o.drops.Load(), key: key, session: k.number}
+	op := &bury{waiter: newWaiter(), o: o, mark: mark, key: key, session: k.number}
 	if len(b.groups) > 0 {
 		if err := o.fetchKey(s.ctx); err != nil {
 			s.e.log.Debug("cannot hand over the shared messages of an ended session; retrying", "org", o.name, "err", err)
@@ -125,7 +126,7 @@ func (o *org) readRemnant(ctx context.Context, it *pebble.Iterator, b bequest) r
 type bury struct {
 	waiter
 	o       *org
-	drops   int64 // of the organisation, before found was read
+	mark    int64 // of the engine's wipes, before key and found were read
 	key     []byte
 	session uint64
 	found   []remnant
@@ -135,11 +136,10 @@ type bury struct {
 }
 
 func (c *bury) run(l *loop) {
-	if c.drops != c.o.drops.Load() {
-		c.result <- nil // all of it was removed in the meantime
-		return
-	}
 	defer l.after(c)
+	if l.e.wipes.since(c.mark) {
+		return // the sweeper reads again, once the wipe is committed
+	}
 	h := handover{o: c.o, paced: true}
 	for i, r := range c.found {
 		if r.parcel.message != nil {

@@ -127,13 +127,14 @@ func (s *sweeper) sweep() (time.Duration, error) {
 // sweepExpired removes what has expired, and returns the time until more will, or 0.
 func (s *sweeper) sweepExpired() (time.Duration, error) {
 	for {
+		mark := s.e.wipes.mark()
 		now := millis(s.e.now())
 		found, next, err := s.expired(now)
 		if err != nil {
 			return 0, err
 		}
 		if len(found) > 0 {
-			op := &sweep{waiter: newWaiter(), found: found}
+			op := &sweep{waiter: newWaiter(), mark: mark, found: found}
 			if err := s.e.loop.do(s.ctx, op, op.waiter); err != nil {
 				return 0, err
 			}
@@ -214,6 +215,7 @@ func (c *candidate) look(e *Engine, now int64) error {
 // sweep removes candidates.
 type sweep struct {
 	waiter
+	mark  int64 // of the engine's wipes, before found was read
 	found []candidate
 	slots []usedSlot // of the retained messages among them
 }
@@ -225,6 +227,10 @@ type usedSlot struct {
 }
 
 func (c *sweep) run(l *loop) {
+	defer l.after(c)
+	if l.e.wipes.since(c.mark) {
+		return // the sweeper reads again, once the wipe is committed
+	}
 	for i := range c.found {
 		f := &c.found[i]
 		l.building.delete(f.expiry)
@@ -244,7 +250,6 @@ func (c *sweep) run(l *loop) {
 			l.remove(s, f.offset, f.meta)
 		}
 	}
-	l.after(c)
 }
 
 // finish leaves the slots of what was removed: the disk has it no longer.
