@@ -73,11 +73,8 @@ func (b *Broker) changed(ch auth.Change) {
 			b.renew(conns)
 		}
 		// The principal may be gone together with the sessions that nobody holds now.
-		// In a cluster a commit can take seconds, and the next revocation must not wait for it.
-		// Nor must it wait for a fleet of unregistered clients that go one by one, as they are adopted.
-		if b.cfg.Local != nil || p.Kind == auth.External || b.dropIfGone(b.life, p) != nil {
-			b.insist(p, "drop the sessions of "+p.String(), func(ctx context.Context) error { return b.dropIfGone(ctx, p) })
-		}
+		// A commit can take seconds. The next change, which may revoke or give a right, must not wait for it.
+		b.insist(p, "drop the sessions of "+p.String(), func(ctx context.Context) error { return b.dropIfGone(ctx, p) })
 	}
 	if len(conns) <= renewBatch {
 		apply()
