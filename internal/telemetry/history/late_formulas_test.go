@@ -21,6 +21,12 @@ const pulseTotal = "($previous(sum) ?? 0) + n"
 func (h meters) computeAllLate() {
 	h.t.Helper()
 	h.settle()
+	h.computeNotedLate()
+}
+
+// computeNotedLate returns when no late period is left. One call may do nothing, while the job has the organisation.
+func (h meters) computeNotedLate() {
+	h.t.Helper()
 	ctx := store.ForAll(h.t.Context())
 	for left := 1; left > 0; {
 		h.check(h.computeLate(ctx, time.Now().Add(3*MaxLateWait)))
@@ -125,9 +131,7 @@ func TestLateTotalAfterAFailure(t *testing.T) {
 	h.define("double", "sum * 2")
 	h.pulses(now, 50, 1, 20, 10, 40, 100)
 	allowed := h.quota.Swap(1)
-	if h.computeLate(t.Context(), time.Now().Add(MaxLateWait)) == nil {
-		t.Error("a full history is no failure")
-	}
+	h.eventually("a full history is a failure", func() bool { return h.computeLate(t.Context(), time.Now().Add(MaxLateWait)) != nil })
 	h.quota.Store(allowed)
 	h.want("a", "sum", 1, 11)
 
@@ -158,7 +162,7 @@ func TestLateTotalOnLeaders(t *testing.T) {
 	send(50, 1)
 	send(10, 2)
 	send(30, 3)
-	h.check(h.computeLate(t.Context(), time.Now().Add(MaxLateWait)))
+	h.computeNotedLate()
 	send(0, 4)
 	if all := h.points("a", "sum"); len(all) != 4 || all[3].Sum != 4 {
 		t.Errorf("the values are %v", all)
