@@ -2979,7 +2979,8 @@ type LoginService struct {
 	Name        string    `json:"name"`
 	Noted       int64     `json:"noted"`            // How many of those have a note.
 	Problem     string    `json:"problem,omitzero"` // Why the latest call gave no verdict.
-	URL         string    `json:"url"`              // Without its path and query.
+	Refusals    string    `json:"refusals,omitzero"`
+	URL         string    `json:"url"` // Without its path and query.
 }
 
 // LoginServiceChange is as the API has it.
@@ -2992,6 +2993,7 @@ type LoginServiceChange struct {
 	Format   *string `json:"format,omitzero"`   // How the service answers.
 	Headers  *string `json:"headers,omitzero"`  // Lines of Name: value; never shown.
 	Method   *string `json:"method,omitzero"`   // Default: POST.
+	Refusals *string `json:"refusals,omitzero"` // Further statuses with which it refuses a login, as in 404, 5xx.
 	URL      *string `json:"url,omitzero"`      // With another URL or CA, give headers and body again.
 }
 
@@ -3556,7 +3558,8 @@ type NewLoginService struct {
 	Headers  *string `json:"headers,omitzero"`  // Lines of Name: value; never shown.
 	Method   string  `json:"method,omitzero"`   // Default: POST.
 	Name     string  `json:"name"`
-	URL      string  `json:"url"` // An https URL. Its path and query are never shown.
+	Refusals *string `json:"refusals,omitzero"` // Further statuses with which it refuses a login, as in 404, 5xx.
+	URL      string  `json:"url"`               // An https URL. Its path and query are never shown.
 }
 
 // NewMailServer is as the API has it.
@@ -4573,7 +4576,7 @@ type RouteTrial struct {
 
 // Rule is as the API has it.
 type Rule struct {
-	Action string `json:"action"` // Reading needs two: subscribe for the filter, receive for each message.
+	Action string `json:"action"` // Reading needs two: subscribe for the filter, receive for each message. subscribe-exactly denies this one filter.
 	Deny   bool   `json:"deny,omitzero"`
 	Filter string `json:"filter"` // A topic filter. %u stands for the user's name and %c for the client identifier, if it belongs to the user.
 }

@@ -43,6 +43,7 @@ type reply struct {
 	typ   mqtt.Type
 	id    uint16
 	size  int
+	topic string // of a message, as the client names it
 	code  mqtt.ReasonCode
 	msg   string
 	ready bool
@@ -110,6 +111,7 @@ func (c *conn) expectLocked(typ mqtt.Type, id uint16, size int) *reply {
 		r.done = r.finish
 	}
 	r.c, r.typ, r.id, r.size, r.code, r.msg, r.ready = c, typ, id, size, mqtt.Success, "", false
+	r.topic = ""
 	q := &c.replies
 	q.calls++
 	q.bytes += size
@@ -176,6 +178,7 @@ func (c *conn) flushReplies() {
 func (c *conn) replyFailed(r *reply, err error) {
 	r.code, r.msg = publishCode(err), errs.Message(err)
 	c.noteRefusal(err)
+	c.reportRefused(r.topic, true, err)
 	if c.version < mqtt.V5 || r.typ == mqtt.PUBREL || r.typ == mqtt.PUBCOMP || errors.Is(err, engine.ErrLost) || engine.InDoubt(err) {
 		e := endingOf(err)
 		e.code = closingCode(r.code)
@@ -188,9 +191,9 @@ func (c *conn) replyFailed(r *reply, err error) {
 }
 
 // passedOn is called when the engine is done with a QoS 0 message.
-func (c *conn) passedOn(err error) {
+func (c *conn) passedOn(topic string, err error) {
 	if err != nil {
-		c.messageLost(err)
+		c.messageLost(topic, err)
 	}
 	q := &c.replies
 	q.flying.Add(-1)
@@ -224,8 +227,9 @@ func (c *conn) flyers(most int, over <-chan struct{}) error {
 }
 
 // messageLost notes why a QoS 0 message was not passed on.
-func (c *conn) messageLost(err error) {
+func (c *conn) messageLost(topic string, err error) {
 	c.noteRefusal(err)
+	c.reportRefused(topic, false, err)
 	c.b.metrics.publishRefused[errs.CodeOf(err)].Add(1)
 	c.logRefusal("message is lost", publishCode(err), err)
 	if errors.Is(err, engine.ErrLost) {

@@ -56,25 +56,26 @@ type Config struct {
 	Answerer Answerer
 	Log      *slog.Logger // nil: no log
 
-	Limits           quota.Limits      // of clients, types and organisations; quota.Defaults()
-	LimitLog         *quota.Log        // nil: nobody looks who reached a limit
-	Refusals         *refusal.Log      // nil: nobody looks who was refused what
-	Refused          func(Refused)     // told of every refused CONNECT that the Verifier was not asked about, or let in; nil: nobody
-	Connected        func(Connect)     // told of every client that connected, and of takeovers; nil: nobody
-	Disconnected     func(Disconnect)  // told of every end of such a client's connection; nil: nobody
-	Reported         func(Report)      // told of the devices that others send events for; nil: nobody
-	Used             func(Use)         // told when a client first uses a topic or filter; nil: nobody
-	Budget           *inflight.Budget  // for the bodies of messages over HTTP; nil: no bound
-	OutboundBytes    int64             // of the messages that wait in memory for all clients together; 128 MiB
-	MaxConnections   int               // open at one time; a million
-	ConnectTimeout   time.Duration     // how long a client may take, in all, until CONNECT has come; 10 s
-	QueueTimeout     time.Duration     // how long a connection may wait for a turn to be served; 30 s
-	MaxKeepAlive     time.Duration     // longer ones are shortened; 0: no bound
-	MaxSessionExpiry time.Duration     // of a session without a connection; 30 days
-	MaxHandshakes    int               // connections with TLS and without CONNECT at one time; 1024
-	Address          admission.Address // what one address may have
-	TopicAliases     int               // topic aliases in use on one connection, each way; 32
-	WriteTimeout     time.Duration     // for a client that reads nothing; 30 s
+	Limits           quota.Limits       // of clients, types and organisations; quota.Defaults()
+	LimitLog         *quota.Log         // nil: nobody looks who reached a limit
+	Refusals         *refusal.Log       // nil: nobody looks who was refused what
+	Refused          func(Refused)      // told of every refused CONNECT that the Verifier was not asked about, or let in; nil: nobody
+	Dropped          func(refusal.Drop) // told of messages from or to a connected client that did not get through; it must not wait; nil: nobody
+	Connected        func(Connect)      // told of every client that connected, and of takeovers; nil: nobody
+	Disconnected     func(Disconnect)   // told of every end of such a client's connection; nil: nobody
+	Reported         func(Report)       // told of the devices that others send events for; nil: nobody
+	Used             func(Use)          // told when a client first uses a topic or filter; nil: nobody
+	Budget           *inflight.Budget   // for the bodies of messages over HTTP; nil: no bound
+	OutboundBytes    int64              // of the messages that wait in memory for all clients together; 128 MiB
+	MaxConnections   int                // open at one time; a million
+	ConnectTimeout   time.Duration      // how long a client may take, in all, until CONNECT has come; 10 s
+	QueueTimeout     time.Duration      // how long a connection may wait for a turn to be served; 30 s
+	MaxKeepAlive     time.Duration      // longer ones are shortened; 0: no bound
+	MaxSessionExpiry time.Duration      // of a session without a connection; 30 days
+	MaxHandshakes    int                // connections with TLS and without CONNECT at one time; 1024
+	Address          admission.Address  // what one address may have
+	TopicAliases     int                // topic aliases in use on one connection, each way; 32
+	WriteTimeout     time.Duration      // for a client that reads nothing; 30 s
 	// ResponseTopic begins the response information given to clients that ask
 	// for it and may subscribe below it; "response/".
 	ResponseTopic string

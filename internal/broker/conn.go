@@ -101,6 +101,8 @@ type scratch struct {
 	pub     mqtt.Publish
 	ack     mqtt.Ack
 	message engine.Message
+	topic   string       // of message; see named
+	passed  func(error)  // of message; see named
 	records bytes.Buffer // lent to TLS while a polled connection is read
 }
 
@@ -202,6 +204,9 @@ func (c *conn) read() error {
 // readOne waits for one packet and serves it.
 func (c *conn) readOne() error {
 	h, body, err := c.next(c.maxPacket)
+	if errors.Is(err, mqtt.ErrTooLarge) {
+		c.reportTooLarge(c.in.bytes())
+	}
 	if err == nil {
 		if c.unpacker == nil || !deflate.IsEnvelope(h, body) {
 			return c.serveOne(h, body)
@@ -233,7 +238,11 @@ func (c *conn) serveOne(h mqtt.Header, body []byte) error {
 func (c *conn) handle(h mqtt.Header, body []byte) error {
 	switch h.Type {
 	case mqtt.PUBLISH:
-		return c.publish(h, body)
+		err := c.publish(h, body)
+		if err != nil {
+			c.reportMalformed(body, err)
+		}
+		return err
 	case mqtt.PUBACK, mqtt.PUBREC, mqtt.PUBREL, mqtt.PUBCOMP:
 		return c.acknowledged(h.Type, body)
 	case mqtt.SUBSCRIBE:

@@ -65,7 +65,6 @@ type inbound struct {
 	in       inbuf
 	at       quota.Moment // see now
 	work     *scratch
-	passed   func(error) // passedOn, made with the first QoS 0 message
 	aliases  map[uint16]string
 	known    *known // nil: it has published nothing yet
 	messages quota.Bucket

@@ -209,6 +209,7 @@ func (c *conn) take(grant *auth.Grant, p *mqtt.Connect, seen uint64) error {
 		// The client cannot be told what is wrong, and would reconnect for ever.
 		c.will = nil
 		c.dropped(p.Will.Topic, "the will is dropped: ", err)
+		c.reportRefused(p.Will.Topic, false, errs.Wrap(errs.CodeOf(err), err, "its will is dropped: "+errs.Message(err)))
 		c.logRefusal("will is dropped", publishCode(err), err)
 		return nil
 	}

@@ -27,7 +27,9 @@ func (c *conn) Skipped(n int) {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
 	for range n {
-		c.droppedLocked()
+		if c.droppedLocked() {
+			c.reportNotReceived(nil)
+		}
 	}
 }
 
@@ -117,6 +119,7 @@ func (c *conn) writeLocked(m *engine.Message, d *engine.Delivery, id uint16, dup
 	if size > int(c.clientMax) {
 		c.b.metrics.dropLarge.Add(1) // [MQTT-3.1.2-24] [MQTT-3.1.2-25]
 		c.out.withheld++
+		c.reportAboveMaximum(s.Topic, size)
 		c.showWithheld(grant, m.Topic, "the message is above the client's Maximum Packet Size")
 		return false
 	}

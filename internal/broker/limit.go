@@ -480,16 +480,20 @@ func (c *conn) noteRefusal(err error) {
 	}
 }
 
-// droppedLocked counts a QoS 0 message for which there is no room. out.mu is held.
-func (c *conn) droppedLocked() {
+// droppedLocked counts a QoS 0 message for which there is no room, and reports whether it is the
+// first within this second. out.mu is held.
+func (c *conn) droppedLocked() (first bool) {
 	o := &c.out
 	c.b.metrics.dropSlow.Add(1)
 	o.dropped++
 	o.droppedTotal++
-	if now := time.Now().Unix(); now != o.dropNoted {
-		o.dropNoted = now
-		c.noteDropsLocked()
+	now := time.Now().Unix()
+	if now == o.dropNoted {
+		return false
 	}
+	o.dropNoted = now
+	c.noteDropsLocked()
+	return true
 }
 
 // noteDrops lets the owner see what was dropped and not shown yet.

@@ -22,6 +22,9 @@ type named struct {
 
 	schema *eventschema.Schema // that each message must fit; nil: none
 
+	topic  string      // as the client names it, for reports; "" for a question
+	passed func(error) // is called when the engine is done with a QoS 0 message
+
 	registers bool  // err would be nil if what stands in the topic were known
 	notBefore int64 // then: when to ask for that again, in Unix nanoseconds
 }
@@ -81,9 +84,10 @@ func (c *conn) publish(h mqtt.Header, body []byte) error {
 	}
 	handed, err := c.message(grant, p, h.Size())
 	c.showPublish(p.Topic, err)
+	r.topic = c.work.topic
 	if err != nil {
 		if isNoticed(err) || c.dropsBridgeState(p, err) {
-			c.messageLost(err)
+			c.messageLost(r.topic, err)
 			err = nil
 		}
 		r.done(err)
@@ -143,7 +147,7 @@ func (c *conn) publishAtMostOnce(grant *auth.Grant, p *mqtt.Publish, size int) e
 	handed, err := c.message(grant, p, size)
 	c.showPublish(p.Topic, err)
 	if err != nil {
-		c.messageLost(err)
+		c.messageLost(c.work.topic, err)
 		if isForbidden(err) && c.resolve(grant, c.limits.Load(), p.Topic).answer == (topic.Name{}) {
 			c.dropped(string(p.Topic), "", err)
 			return nil
@@ -152,9 +156,6 @@ func (c *conn) publishAtMostOnce(grant *auth.Grant, p *mqtt.Publish, size int) e
 			return err
 		}
 		return nil
-	}
-	if c.passed == nil {
-		c.passed = c.passedOn
 	}
 	if int(c.replies.flying.Add(1)) > c.quota {
 		if err := c.flyers(c.quota, c.ctx.Done()); err != nil {
@@ -165,7 +166,7 @@ func (c *conn) publishAtMostOnce(grant *auth.Grant, p *mqtt.Publish, size int) e
 		}
 	}
 	c.takeTurn()
-	c.hand(0, c.passed, handed)
+	c.hand(0, c.work.passed, handed)
 	c.turn.Unlock()
 	return nil
 }
@@ -320,6 +321,7 @@ func (c *conn) message(grant *auth.Grant, p *mqtt.Publish, size int) (handed fun
 
 // compose makes the message in work.
 func (c *conn) compose(n *named, p *mqtt.Publish) {
+	c.work.topic, c.work.passed = n.topic, n.passed
 	c.work.message = engine.Message{
 		Org: c.id.Owner.Org, Topic: n.name, Payload: p.Payload, Properties: p.Carried.WithoutReceived(),
 		QoS: p.QoS, Retain: p.Retain, From: c.id.Owner,
@@ -353,6 +355,10 @@ func (c *conn) resolve(grant *auth.Grant, limits *quota.Limits, name []byte) nam
 	} else {
 		n.registers = c.b.mayRegister(grant, n.name, n.err)
 	}
+	if n.answer == (topic.Name{}) {
+		n.topic = s
+	}
+	n.passed = func(err error) { c.passedOn(s, err) }
 	if n.err == nil && grant.Schemas() != "" {
 		c.block()
 		n.schema, n.err = c.b.schemaFor(c.ctx, grant, n.name)

@@ -143,6 +143,9 @@ func (c *conn) giveWay(end bool) {
 		if w.d.QoS > 0 || !c.b.outbound.tight() {
 			return false
 		}
+		if dropped == 0 {
+			c.reportNotReceived(&w.m.Message)
+		}
 		c.releaseWaitingLocked(&w)
 		dropped++
 		return true

@@ -54,7 +54,9 @@ func (c *conn) keepLocked(list *[]waiting, m *engine.Message, d engine.Delivery)
 	o := &c.out
 	limit := c.maxOutbound()
 	if d.QoS == 0 && o.backlog()+o.waiting >= limit {
-		c.droppedLocked()
+		if c.droppedLocked() {
+			c.reportNotReceived(m)
+		}
 		return
 	}
 	// QoS 0 is left out here: it must not cost a client its connection.

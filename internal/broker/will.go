@@ -131,7 +131,9 @@ func (b *Broker) publishWillOnce(ctx context.Context, w *engine.Will) bool {
 	m, handed := w.Message, nothing
 	m.NeverRefused = true
 	seen := b.changes.Load()
-	grant, err := b.cfg.Verifier.Renew(ctx, w.Ref)
+	ref := w.Ref
+	ref.ForWill = true
+	grant, err := b.cfg.Verifier.Renew(ctx, ref)
 	if err == nil {
 		// After a start nobody of the organisation may have been here yet.
 		tenant, _ := b.tenantOf(grant.Principal())

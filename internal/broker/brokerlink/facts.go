@@ -42,6 +42,7 @@ type fact struct {
 	Reported     *broker.Report   `cbor:",omitempty"`
 	Gone         *auth.Principal  `cbor:",omitempty"`
 	Refusal      *refusal.Refusal `cbor:",omitempty"`
+	Dropped      *refusal.Drop    `cbor:",omitempty"`
 	Limit        *quota.Event     `cbor:",omitempty"`
 	Warning      *warning         `cbor:",omitempty"`
 	Usage        []increase       `cbor:",omitempty"`
@@ -199,6 +200,7 @@ func (f *Front) fillFacts(c *broker.Config, timed bool) {
 	c.Connected = func(x broker.Connect) { add(fact{Connected: &x}) }
 	c.Disconnected = func(d broker.Disconnect) { add(fact{Disconnected: endingOf(d, 0)}) }
 	c.Failed = func(d broker.Disconnect) { add(fact{Failed: endingOf(d, 0)}) }
+	c.Dropped = func(d refusal.Drop) { add(fact{Dropped: &d}) }
 	c.Refused = func(r broker.Refused) { add(fact{Refused: &r}) }
 	c.Reported = func(r broker.Report) { add(fact{Reported: &r}) }
 	c.Used = func(u broker.Use) { add(fact{Used: &u}) }
@@ -228,6 +230,8 @@ func (p *peer) report(_ context.Context, facts []fact) (none, error) {
 			c.Answered(x.Answered.event(), time.Now().Add(-x.Answered.Took))
 		case x.Refused != nil:
 			c.Refused(*x.Refused)
+		case x.Dropped != nil && c.Dropped != nil:
+			c.Dropped(*x.Dropped)
 		case x.Used != nil:
 			c.Used(*x.Used)
 		case x.Reported != nil && c.Reported != nil:

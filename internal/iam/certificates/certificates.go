@@ -68,7 +68,7 @@ func MayRenew(ctx context.Context, r *Service, p auth.Principal, old Shown, want
 	if late {
 		err = r.mayRecover(ctx, p, old.Serial, ended)
 	} else {
-		_, _, err = CheckCertificate(ctx, r, p, old.Serial)
+		_, _, err = CheckCertificate(ctx, r, p, old.Serial, r.core.Now())
 	}
 	if err != nil {
 		return Descent{}, err

@@ -55,14 +55,14 @@ func EnabledDevice(ctx context.Context, tx *store.Tx, p auth.Principal) (records
 
 // CheckCertificate checks that device p was given the certificate, and that it
 // was not revoked since, and tells whether p has presented it before, and when it ends.
-// That it is ours and in time, TLS has verified.
-func CheckCertificate(ctx context.Context, r *Service, p auth.Principal, serial string) (known bool, ends time.Time, err error) {
+// It must not have ended by the time at. That it is ours, TLS has verified.
+func CheckCertificate(ctx context.Context, r *Service, p auth.Principal, serial string, at time.Time) (known bool, ends time.Time, err error) {
 	typ, id := p.TypeAndID()
 	const q = `SELECT used_at <> 0, not_after FROM device_certificate
 		WHERE serial = $1 AND org = $2 AND type = $3 AND device = $4 AND not_after > $5`
 	var end int64
 	err = r.core.DB.View(iam.ForOrg(ctx, p.Org), func(tx *store.Tx) error {
-		return store.NoRow(tx.QueryRowContext(ctx, q, serial, p.Org, typ, id, r.core.Now().UnixMicro()).Scan(&known, &end), refusals.ErrCertificateBad)
+		return store.NoRow(tx.QueryRowContext(ctx, q, serial, p.Org, typ, id, at.UnixMicro()).Scan(&known, &end), refusals.ErrCertificateBad)
 	})
 	if err != nil {
 		return false, ends, err

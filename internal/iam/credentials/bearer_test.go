@@ -232,6 +232,10 @@ func TestIssuerChanges(t *testing.T) {
 			iamtest.Check(t, change(s, t.Context(), idp))
 			_, err = s.Verifier.Renew(t.Context(), g.Ref())
 			iamtest.WantCode(t, err, errs.Unauthenticated)
+			revoked := name == "other keys" || strings.HasPrefix(name, "deleted")
+			if err := s.PublishesWill(t, g); (err != nil) != revoked {
+				t.Errorf("its will: %v", err)
+			}
 			if p := <-reader.C; !p.Covers(g.Principal()) {
 				t.Errorf("the change is told of %v", p)
 			}

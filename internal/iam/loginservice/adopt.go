@@ -24,20 +24,27 @@ import (
 // Otherwise it notes that the client depends on the service. A failed adoption does not fail the login.
 func Admit(ctx context.Context, r *Service, e *Endpoint, l httpauth.Login, v httpauth.Verdict) (isUser bool) {
 	v.Notes = notesFor(l, v)
-	notes := v.Notes
-	if e.settings.Adopt {
-		err := r.adopt(iam.ForOrg(ctx, e.org), e, l, v)
+	fingerprint := r.fingerprintOf(e, l, v)
+	earlier, err := r.historyOf(ctx, e, l.Username)
+	if err == nil {
+		err = earlier.followedBy(fingerprint).check()
+	}
+	if err == nil && e.settings.Adopt {
+		err = r.adopt(iam.ForOrg(ctx, e.org), e, l, v)
 		if err == nil || errors.Is(err, errKnown) {
 			return true
 		}
-		if errs.CodeOf(err) != errs.Conflict {
-			r.core.Log.WarnContext(ctx, "cannot adopt a client", "client", e.Principal(l.Username).String(), "err", err)
-			err = obstacle("it could not be stored; its next login tries again")
-		}
+	}
+	notes := v.Notes
+	switch {
+	case errs.CodeOf(err) == errs.Conflict:
 		notes = append([]string{errs.Message(err)}, notes...)
+	case err != nil && e.settings.Adopt:
+		r.core.Log.WarnContext(ctx, "cannot adopt a client", "client", e.Principal(l.Username).String(), "err", err)
+		notes = append([]string{errs.Message(obstacle("it could not be stored; its next login tries again"))}, notes...)
 	}
 	note := safetext.Ellipsis(strings.Join(notes, "; "), maxNote)
-	r.logins.add(e, Client{Name: l.Username, LastLogin: r.core.Now(), Note: note})
+	r.logins.add(e, Client{Name: l.Username, LastLogin: r.core.Now(), Note: note}, earlier, fingerprint)
 	return false
 }
 

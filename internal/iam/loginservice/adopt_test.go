@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -14,7 +15,9 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/loginservice"
 	"github.com/keepmq/keepmq/internal/iam/loginservice/logintest"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt/jwttest"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
 func TestAdoption(t *testing.T) {
@@ -96,4 +99,71 @@ func TestDeletedUserIsNotAdoptedFromMemory(t *testing.T) {
 	f.service.Answer(`{"result": "deny"}`)
 	f.must(f.Users.DeleteUser(t.Context(), f.Admin, plant, "a"))
 	f.SignsIn(t, as("a"), "")
+}
+
+func TestSharedNameIsNotAdopted(t *testing.T) {
+	f := newFleet(t)
+	login := func(user, password, client, topic, want string) {
+		t.Helper()
+		answer := `{"result": "allow", "acl": [{"permission": "allow", "action": "all", "topic": "` + topic + `"}]}`
+		f.service.Handle(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, answer) })
+		c := iamtest.NameLogin(user, password)
+		c.ClientID = client
+		f.SignsIn(t, c, want+user)
+	}
+	const dependent, adopted = "external:plant1:fleet:", "user:plant1:"
+	for _, stored := range []bool{false, true} {
+		n := strconv.FormatBool(stored)
+		for i, id := range []string{"1", "2"} {
+			login("phones-"+n, "hush-"+id, id, "a", dependent)
+			login("pumps-"+n, "p", id, "pump/"+id, dependent)
+			login("twins-"+n, "p", id, "a", dependent)
+			login("promoted-"+n, "p", "1", "level/"+id, dependent)
+			if stored && i == 0 {
+				f.status()
+				f.Clock.Move(time.Minute) // which ends the remembered answers
+			}
+		}
+	}
+	if s := f.status(); s.Noted != 4 {
+		t.Errorf("%d names have a note before the adoption", s.Noted)
+	}
+	f.change(loginservice.Change{Adopt: new(true)})
+	for _, n := range []string{"false", "true"} {
+		for _, id := range []string{"2", "2", "1"} {
+			login("phones-"+n, "hush-"+id, id, "a", dependent)
+			login("pumps-"+n, "p", id, "pump/"+id, dependent)
+		}
+		login("twins-"+n, "p", "3", "a", adopted)
+		login("promoted-"+n, "p", "1", "level/3", adopted)
+	}
+	left, _, err := f.Logins.Clients(t.Context(), f.Admin, plant, "fleet", iam.Page{})
+	f.must(err)
+	if len(left) != 4 {
+		t.Fatalf("the dependent clients are %v", left)
+	}
+	f.mentions(left[0].Note, "several passwords")
+	f.mentions(left[3].Note, "different rights")
+	f.keepsSecret("hush-")
+}
+
+// EMQX's stock acl.conf denies the filter # itself, and no narrower one.
+func TestDenyingOneFilter(t *testing.T) {
+	f := newFleet(t)
+	f.service.Answer(`{"result": "allow", "acl": [{"permission": "deny", "action": "subscribe", "topics": ["$SYS/#", "eq #", "eq a/+"]},
+		{"permission": "allow", "action": "all", "topic": "#"}]}`)
+	before := f.logsIn("a")
+	f.change(loginservice.Change{Adopt: new(true)})
+	for _, g := range []*auth.Grant{before, f.SignsIn(t, as("a"), "user:plant1:a")} {
+		for text, want := range map[string]bool{"#": false, "a/+": false, "a/#": true, "a/b": true, "+/b": true} {
+			filter, err := topic.ParseFilter(text)
+			f.must(err)
+			if err := g.AllowFilter(filter); (err == nil) != want {
+				t.Errorf("%v subscribes to %s: %v", g.Principal(), text, err)
+			}
+		}
+		if !iamtest.Allows(t, g, auth.Receive, "a/b") {
+			t.Errorf("%v receives nothing", g.Principal())
+		}
+	}
 }

@@ -128,7 +128,8 @@ func (e *Endpoint) effects(action string) []iam.Effect {
 	s := e.settings
 	stored := effectOn(e.org, e.name, action)
 	stored.Detail = map[string]any{"url": s.shownURL(), "format": s.Format, "method": s.Method, "form": s.Form, "ca": s.CA != "",
-		"headers": strings.Join(e.requests.HeaderNames(), " "), "adopt": s.Adopt, "disabled": e.disabled, "version": e.version}
+		"headers": strings.Join(e.requests.HeaderNames(), " "), "refusals": s.Refusals,
+		"adopt": s.Adopt, "disabled": e.disabled, "version": e.version}
 	if !s.Adopt || e.disabled {
 		return []iam.Effect{stored}
 	}

@@ -1,8 +1,10 @@
 package loginservice_test
 
 import (
+	"fmt"
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
@@ -89,5 +91,35 @@ func TestTrialTellsOfLocksAndUnusableNames(t *testing.T) {
 		trial, err := f.Logins.Try(t.Context(), f.Admin, plant, "fleet", login)
 		f.must(err)
 		f.mentions(trial.Notes, note)
+	}
+}
+
+// EMQX publishes the will at expire_at too (emqx 14192).
+func TestOnlyARevocationDropsTheWill(t *testing.T) {
+	f := newFleet(t)
+	f.service.Answer(fmt.Sprintf(`{"result": "allow", "expire_at": %d}`, f.Clock.Now().Add(time.Minute).Unix()))
+	g, thief := f.logsIn("a"), f.logsIn("thief")
+	f.Clock.Move(time.Hour)
+	f.change(loginservice.Change{Method: new(http.MethodPut)})
+	iamtest.WantCode(t, iamtest.Second(f.Verifier.Renew(t.Context(), g.Ref())), errs.Unauthenticated)
+	f.must(f.PublishesWill(t, g))
+
+	f.must(iamtest.Second(f.lock("user:thief")))
+	iamtest.WantCode(t, f.PublishesWill(t, thief), errs.Denied)
+	f.change(loginservice.Change{Disabled: new(true)})
+	iamtest.WantCode(t, f.PublishesWill(t, g), errs.Unauthenticated)
+	f.must(f.Logins.Delete(t.Context(), f.Admin, plant, "fleet"))
+	f.addService(plant)
+	iamtest.WantCode(t, f.PublishesWill(t, g), errs.Unauthenticated)
+}
+
+func TestServiceThatRefusesWith404(t *testing.T) {
+	f := newFleet(t)
+	f.service.Handle(http.NotFound)
+	f.refused(as("a"), errs.Unavailable, "add 404 to its refusals")
+	f.change(loginservice.Change{Refusals: new("404")})
+	f.refused(as("a"), errs.Unauthenticated, "refused it: the answer has status 404")
+	if s := f.status(); s.Problem != "" || s.Refusals != "404" {
+		t.Errorf("%+v", s)
 	}
 }

@@ -88,22 +88,33 @@ type clientKey struct {
 type pendingLogin struct {
 	Client
 	service string // its uid
+	history loginHistory
 }
 
-func (p *pendingLogins) add(e *Endpoint, c Client) {
+// add notes a login. earlier is the history of its name, unless another login has been noted since that was read.
+func (p *pendingLogins) add(e *Endpoint, c Client, earlier loginHistory, fingerprint string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.clients == nil {
 		p.clients = map[clientKey]pendingLogin{}
 	}
-	p.clients[clientKey{e.org, c.Name}] = pendingLogin{c, e.uid}
+	key := clientKey{e.org, c.Name}
+	if other := p.clients[key]; other.service == e.uid {
+		earlier = other.history
+	}
+	p.clients[key] = pendingLogin{c, e.uid, earlier.followedBy(fingerprint)}
 	p.added.Notify()
 }
 
-func (p *pendingLogins) has(key clientKey) bool {
+func (p *pendingLogins) get(key clientKey) (pendingLogin, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	_, found := p.clients[key]
+	login, found := p.clients[key]
+	return login, found
+}
+
+func (p *pendingLogins) has(key clientKey) bool {
+	_, found := p.get(key)
 	return found
 }
 
@@ -135,10 +146,11 @@ func (r *Service) storeLogins(ctx context.Context) error {
 		return errors.New("an earlier write has not finished")
 	}
 	defer func() { <-r.logins.storing }()
-	const q = `INSERT INTO login_client (org, name, login_at, note)
-		SELECT org, CAST($3 AS TEXT), CAST($4 AS BIGINT), CAST($5 AS TEXT) FROM login_service
+	const q = `INSERT INTO login_client (org, name, login_at, note, fingerprint, differs)
+		SELECT org, CAST($3 AS TEXT), CAST($4 AS BIGINT), CAST($5 AS TEXT), CAST($6 AS TEXT), CAST($7 AS TEXT) FROM login_service
 		WHERE org = $1 AND uid = $2 AND NOT EXISTS (SELECT 1 FROM mqtt_user WHERE org = $1 AND name = $3)
-		ON CONFLICT (org, name) DO UPDATE SET login_at = excluded.login_at, note = excluded.note`
+		ON CONFLICT (org, name) DO UPDATE SET login_at = excluded.login_at, note = excluded.note, fingerprint = excluded.fingerprint,
+			differs = COALESCE(NULLIF(login_client.differs, ''), excluded.differs)`
 	pending := r.logins.snapshot()
 	for keys := range slices.Chunk(slices.Collect(maps.Keys(pending)), clientsInTx) {
 		err := r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
@@ -147,7 +159,8 @@ func (r *Service) storeLogins(ctx context.Context) error {
 					continue // it was discarded meanwhile
 				}
 				c := pending[key]
-				if err := store.Exec(ctx, tx, q, key.org, c.service, c.Name, c.LastLogin.UnixMicro(), c.Note); err != nil {
+				err := store.Exec(ctx, tx, q, key.org, c.service, c.Name, c.LastLogin.UnixMicro(), c.Note, c.history.fingerprint, c.history.differs)
+				if err != nil {
 					return err
 				}
 			}

@@ -33,6 +33,18 @@ func (r *Service) checkRevision(ctx context.Context, org auth.OrgID, revision st
 	return nil
 }
 
+// checkEnabled checks that the service of a revision is neither disabled nor deleted. It may have been changed.
+func (r *Service) checkEnabled(ctx context.Context, org auth.OrgID, revision string) error {
+	e, err := r.endpointOf(ctx, org)
+	if err != nil {
+		return err
+	}
+	if e == nil || e.disabled || !strings.HasPrefix(revision, e.uid+":") {
+		return errs.Wrap(errs.Unauthenticated, refusals.ErrCredentialChanged, "its login service was disabled or deleted")
+	}
+	return nil
+}
+
 // RulesOf returns the rules that a service gave the client of ref, if its verdict still holds.
 // A Ref without a verdict, as in an explanation, has none.
 func RulesOf(ctx context.Context, r *Service, ref auth.Ref) ([]auth.Rule, error) {
@@ -41,7 +53,11 @@ func RulesOf(ctx context.Context, r *Service, ref auth.Ref) ([]auth.Rule, error)
 		return nil, nil
 	}
 	revision, encoded, hasRules := strings.Cut(proof, ","+auth.TopicsProof)
-	if err := r.checkRevision(ctx, ref.Principal.Org, revision); err != nil {
+	check := r.checkRevision
+	if ref.ForWill {
+		check = r.checkEnabled
+	}
+	if err := check(ctx, ref.Principal.Org, revision); err != nil {
 		return nil, err
 	}
 	if !hasRules {

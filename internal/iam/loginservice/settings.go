@@ -25,8 +25,8 @@ type Settings struct {
 
 // A Change sets the fields that are not nil.
 type Change struct {
-	URL, Format, Method, Body, Headers, CA *string
-	Form, Adopt, Disabled                  *bool
+	URL, Format, Method, Body, Headers, CA, Refusals *string
+	Form, Adopt, Disabled                            *bool
 }
 
 func set[T any](field, to *T) {
@@ -45,6 +45,7 @@ func (c Change) applyTo(before Settings) (Settings, error) {
 	set(&s.Body, c.Body)
 	set(&s.Headers, c.Headers)
 	set(&s.CA, c.CA)
+	set(&s.Refusals, c.Refusals)
 	set(&s.Adopt, c.Adopt)
 	s.Method = cmp.Or(s.Method, http.MethodPost)
 	s.CA = string(textfile.PEM([]byte(s.CA)))

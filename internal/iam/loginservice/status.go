@@ -13,10 +13,10 @@ import (
 
 // A Status is a login service as its owner sees it, without its secrets.
 type Status struct {
-	Name, URL, Format, Method, CA string
-	Form, Adopt, Disabled         bool
-	BodyFields, HeaderNames       []string
-	Created, Changed              time.Time
+	Name, URL, Format, Method, CA, Refusals string
+	Form, Adopt, Disabled                   bool
+	BodyFields, HeaderNames                 []string
+	Created, Changed                        time.Time
 
 	Dependent int64     // the user names that have logged in through it and are no MQTT users
 	Noted     int64     // those of them with a Client.Note
@@ -37,7 +37,7 @@ func (r *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Stat
 	}
 	s := Status{
 		Name: e.name, URL: e.settings.shownURL(), Format: e.settings.Format, Method: e.settings.Method, CA: e.settings.CA,
-		Form: e.settings.Form, Adopt: e.settings.Adopt, Disabled: e.disabled,
+		Form: e.settings.Form, Adopt: e.settings.Adopt, Disabled: e.disabled, Refusals: e.settings.Refusals,
 		BodyFields: e.requests.BodyFields(), HeaderNames: e.requests.HeaderNames(), Created: e.created, Changed: e.changed,
 	}
 	if p := r.gateOf(org).problem.Load(); p != nil && p.revision == e.revision() {

@@ -107,7 +107,11 @@ func (r *Service) trialNotes(ctx context.Context, e *Endpoint, l httpauth.Login,
 	if !e.settings.Adopt {
 		return notes, nil
 	}
-	err = checkAdoptable(ctx, r.core, e.org, l, v)
+	earlier, err := r.historyOf(ctx, e, l.Username)
+	if err != nil {
+		return nil, err
+	}
+	err = cmp.Or(earlier.followedBy(r.fingerprintOf(e, l, v)).check(), checkAdoptable(ctx, r.core, e.org, l, v))
 	if errs.CodeOf(err) == errs.Conflict {
 		return append(notes, errs.Message(err)), nil
 	}

@@ -150,8 +150,13 @@ func ReadSession(ctx context.Context, r *Service, tx *store.Tx, token secret.Str
 
 // SessionPerson returns the person of s, if s has not ended.
 func SessionPerson(ctx context.Context, r *Service, tx *store.Tx, s Session) (records.Person, error) {
+	return SessionPersonAt(ctx, tx, s, r.core.Now())
+}
+
+// SessionPersonAt is SessionPerson for a session that must not have expired by the time at.
+func SessionPersonAt(ctx context.Context, tx *store.Tx, s Session, at time.Time) (records.Person, error) {
 	p, err := records.ReadPerson(ctx, tx, s.Person)
-	if errs.CodeOf(err) == errs.NotFound || err == nil && (p.Disabled || !r.core.Now().Before(s.Expires)) {
+	if errs.CodeOf(err) == errs.NotFound || err == nil && (p.Disabled || !at.Before(s.Expires)) {
 		return records.Person{}, refusals.ErrNoSession
 	}
 	if err == nil && s.App != "" {

@@ -86,7 +86,7 @@ func expand(id Identity, user string) ([]auth.Rule, error) {
 		f, ok := fill(r.Filter, user, client)
 		switch {
 		case ok:
-			all = append(all, auth.Rule{Action: r.Action, Filter: f, Deny: r.Deny})
+			all = append(all, auth.Rule{Action: r.Action, Filter: f, Deny: r.Deny, Exact: r.Exact})
 		case r.Deny:
 			return nil, errs.E(errs.Denied, "the rules of this user cannot be applied to this user name and client id: use a client id of the user, without + # / %% and $")
 		}

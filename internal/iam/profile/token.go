@@ -92,7 +92,7 @@ func (id Identity) intersect(rules, limits []auth.Rule, actions ...auth.Action) 
 				continue
 			}
 			if f, ok := r.Filter.Intersect(limit.Filter); ok {
-				both = append(both, auth.Rule{Action: r.Action, Filter: f, Deny: r.Deny})
+				both = append(both, auth.Rule{Action: r.Action, Filter: f, Deny: r.Deny, Exact: r.Exact})
 			}
 		}
 		if len(both) > most {

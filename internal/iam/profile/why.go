@@ -69,7 +69,7 @@ func whyPlain(id Identity, r auth.Rule, user string) string {
 	from := func(rules []auth.Rule) int {
 		for i := len(rules) - 1; i >= 0; i-- {
 			f, ok := fill(rules[i].Filter, user, client)
-			if ok && f.String() == r.Filter.String() && rules[i].Action == r.Action && rules[i].Deny == r.Deny {
+			if ok && f.String() == r.Filter.String() && rules[i].ActionName() == r.ActionName() && rules[i].Deny == r.Deny {
 				return i
 			}
 		}
@@ -90,7 +90,7 @@ func written(r auth.Rule) string {
 	if r.Deny {
 		verdict = "deny "
 	}
-	return verdict + r.Action.String() + " " + r.Filter.String()
+	return verdict + r.ActionName() + " " + r.Filter.String()
 }
 
 func whyGateway(id Identity, f topic.Filter) string {

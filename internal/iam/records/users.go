@@ -35,7 +35,7 @@ type User struct {
 
 // A Rule allows or denies a user something on the topics that Filter matches.
 type Rule struct {
-	Action string // "publish", "subscribe" or "receive"
+	Action string // "publish", "subscribe", "receive" or auth.SubscribeExactly
 	Filter string
 	Deny   bool
 }
@@ -62,6 +62,12 @@ func (r Rule) Parse(n int) (auth.Rule, error) {
 	}
 	if len(r.Filter) > MaxFilter {
 		return auth.Rule{}, errs.E(errs.Invalid, "rule %d: filter must have at most %d bytes, has %d", n, MaxFilter, len(r.Filter))
+	}
+	if r.Action == auth.SubscribeExactly {
+		if !r.Deny {
+			return auth.Rule{}, errs.E(errs.Invalid, `rule %d: %s can only deny; to allow, use "subscribe"`, n, r.Action)
+		}
+		return auth.Rule{Action: auth.Subscribe, Filter: f, Deny: true, Exact: true}, nil
 	}
 	for _, action := range []auth.Action{auth.Publish, auth.Subscribe, auth.Receive} {
 		if r.Action == action.String() {

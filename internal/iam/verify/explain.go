@@ -115,7 +115,7 @@ func (r *Service) explain(ctx context.Context, acc *access.Account, q Question) 
 	case d.Rule.Filter.String() == "":
 		e.Reason = profile.WhyNoRule(acc.Profile, id)
 	default:
-		e.Rule = records.DescribeRules([]records.Rule{{Action: d.Rule.Action.String(), Filter: d.Rule.Filter.String(), Deny: d.Rule.Deny}})[0]
+		e.Rule = records.DescribeRules([]records.Rule{{Action: d.Rule.ActionName(), Filter: d.Rule.Filter.String(), Deny: d.Rule.Deny}})[0]
 		e.Source = profile.Why(acc.Profile, id, d.Rule)
 		e.Reason = map[bool]string{true: "allowed by ", false: "refused by "}[d.Allowed] + e.Source
 	}

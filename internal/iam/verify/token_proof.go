@@ -84,7 +84,12 @@ func filtersIn(claims *jwt.Claims, paths []string) ([]string, error) {
 
 // issuerAt returns an issuer if it has not been changed or deleted since a revision.
 func (r *Service) issuerAt(ctx context.Context, org auth.OrgID, revision string) (*credentials.CachedIssuer, error) {
-	i, err := credentials.FindIssuer(ctx, r.credentials, org, func(i *credentials.CachedIssuer) bool { return i.Revision == revision })
+	return r.issuerWhere(ctx, org, func(i *credentials.CachedIssuer) bool { return i.Revision == revision })
+}
+
+// issuerWhere returns the issuer that matches, or the refusal of a token whose issuer does not any more.
+func (r *Service) issuerWhere(ctx context.Context, org auth.OrgID, match func(*credentials.CachedIssuer) bool) (*credentials.CachedIssuer, error) {
+	i, err := credentials.FindIssuer(ctx, r.credentials, org, match)
 	if err != nil {
 		return nil, err
 	}
@@ -96,10 +101,15 @@ func (r *Service) issuerAt(ctx context.Context, org auth.OrgID, revision string)
 
 // issuerOf returns the issuer in a proof, given without its prefix, if the issuer and the
 // token's key are still good.
-func (r *Service) issuerOf(ctx context.Context, org auth.OrgID, proof string) (*credentials.CachedIssuer, error) {
+func (r *Service) issuerOf(ctx context.Context, ref auth.Ref, proof string) (*credentials.CachedIssuer, error) {
 	uid, rest, _ := strings.Cut(proof, ":")
 	version, key, hasKey := strings.Cut(rest, ":") // a will from an earlier release has no key
-	i, err := r.issuerAt(ctx, org, uid+":"+version)
+	i, err := r.issuerWhere(ctx, ref.Principal.Org, func(i *credentials.CachedIssuer) bool {
+		if ref.ForWill {
+			return !i.Disabled && strings.HasPrefix(i.Revision, uid+":")
+		}
+		return i.Revision == uid+":"+version
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +126,7 @@ func (r *Service) tokenLimits(ctx context.Context, ref auth.Ref) (*profile.Token
 		return nil, nil
 	}
 	proof, others, _ := strings.Cut(proofs, ",")
-	i, err := r.issuerOf(ctx, ref.Principal.Org, proof)
+	i, err := r.issuerOf(ctx, ref, proof)
 	if err != nil {
 		return nil, err
 	}

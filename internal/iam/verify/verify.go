@@ -238,7 +238,7 @@ func (r *Service) admit(ctx context.Context, cl records.Claim, p proof) (*auth.G
 	if cl.Cert != nil {
 		if isOutside {
 			proofs = append(proofs, brought.String())
-		} else if known, err = r.checkHeld(ctx, a, certificates.SerialOf(cl.Cert)); err != nil {
+		} else if known, err = r.checkHeld(ctx, a, certificates.SerialOf(cl.Cert), r.core.Now()); err != nil {
 			return nil, err
 		} else {
 			proofs = append(proofs, certificates.ShownOf(cl.Cert).Proof())
@@ -308,7 +308,7 @@ func (r *Service) rightsOf(ctx context.Context, a *access.Account, ref auth.Ref)
 	if k := a.Principal.Kind; (k == auth.Application || k == auth.Person) && access.RightsIn(a.Parts).Set() == 0 {
 		return nil, a.NoRights()
 	}
-	if !ref.Expires.IsZero() && !r.core.Clock().Before(ref.Expires) {
+	if r.hasExpired(ref) {
 		return nil, refusals.ErrEnded
 	}
 	ref.UID = a.UID
@@ -349,13 +349,28 @@ func (r *Service) rightsOf(ctx context.Context, a *access.Account, ref auth.Ref)
 	return g, nil
 }
 
+// hasExpired reports whether the end of its credential refuses ref. It never refuses a will.
+func (r *Service) hasExpired(ref auth.Ref) bool {
+	return !ref.ForWill && !ref.Expires.IsZero() && !r.core.Clock().Before(ref.Expires)
+}
+
+// validAt returns the time at which the certificate or session of ref must be valid.
+// For a will, that is the last moment before the credential expired.
+func (r *Service) validAt(ref auth.Ref) time.Time {
+	now := r.core.Now()
+	if !ref.ForWill || ref.Expires.IsZero() || now.Before(ref.Expires) {
+		return now
+	}
+	return ref.Expires.Add(-time.Millisecond)
+}
+
 // checkHeld is CheckCertificate for the device of a. That it was given a certificate, and
 // has presented it, is remembered with a; whether that was revoked is not.
-func (r *Service) checkHeld(ctx context.Context, a *access.Account, serial string) (known bool, err error) {
-	if c := a.Presented.Load(); c != nil && c.Serial == serial && r.core.Now().Before(c.Ends) {
+func (r *Service) checkHeld(ctx context.Context, a *access.Account, serial string, at time.Time) (known bool, err error) {
+	if c := a.Presented.Load(); c != nil && c.Serial == serial && at.Before(c.Ends) {
 		return true, certificates.Unrevoked(ctx, r.certificates, serial)
 	}
-	known, ends, err := certificates.CheckCertificate(ctx, r.certificates, a.Principal, serial)
+	known, ends, err := certificates.CheckCertificate(ctx, r.certificates, a.Principal, serial, at)
 	if err == nil && known {
 		a.Presented.Store(&access.HeldCertificate{Serial: serial, Ends: ends})
 	}
@@ -428,7 +443,7 @@ func (r *Service) personGrant(ctx context.Context, ref auth.Ref,
 		return nil, err
 	}
 	return r.grant(ctx, a, auth.Ref{Principal: a.Principal, Client: ref.Client, Credential: "session:" + session, Expires: expires,
-		Address: ref.Address})
+		Address: ref.Address, ForWill: ref.ForWill})
 }
 
 // Renew implements auth.Verifier.
@@ -490,7 +505,7 @@ func (r *Service) renew(ctx context.Context, ref auth.Ref) (*auth.Grant, error) 
 	if ref.UID != a.UID {
 		return nil, refusals.ErrCredentialChanged
 	}
-	if !ref.Expires.IsZero() && !r.core.Clock().Before(ref.Expires) {
+	if r.hasExpired(ref) {
 		return nil, refusals.ErrEnded
 	}
 	for proof := range strings.SplitSeq(ref.Credential, ",") {
@@ -507,7 +522,7 @@ func (r *Service) renew(ctx context.Context, ref auth.Ref) (*auth.Grant, error) 
 			}
 		case "cert":
 			serial, _, _ = strings.Cut(serial, ":")
-			if _, err := r.checkHeld(ctx, a, serial); err != nil {
+			if _, err := r.checkHeld(ctx, a, serial, r.validAt(ref)); err != nil {
 				return nil, err
 			}
 		case "outside":
@@ -532,7 +547,7 @@ func (r *Service) renew(ctx context.Context, ref auth.Ref) (*auth.Grant, error) 
 				return nil, err
 			}
 		case "issuer":
-			if _, err := r.issuerOf(ctx, ref.Principal.Org, serial); err != nil {
+			if _, err := r.issuerOf(ctx, ref, serial); err != nil {
 				return nil, err
 			}
 		case "login", "topics": // rightsOf checks and reads them
@@ -557,7 +572,7 @@ func (r *Service) renewPerson(ctx context.Context, ref auth.Ref) (*auth.Grant, e
 		if err != nil {
 			return s, records.Person{}, err
 		}
-		p, err := people.SessionPerson(ctx, r.people, tx, s)
+		p, err := people.SessionPersonAt(ctx, tx, s, r.validAt(ref))
 		return s, p, err
 	})
 }

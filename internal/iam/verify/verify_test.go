@@ -226,6 +226,7 @@ func testRevoked(t *testing.T, who string, revoke, undo func(context.Context, *i
 	}
 	_, err = s.Verifier.Renew(ctx, g.Ref())
 	iamtest.WantCode(t, err, code)
+	iamtest.WantCode(t, s.PublishesWill(t, g), code)
 	_, err = s.Verifier.Renew(ctx, other.Ref())
 	iamtest.Check(t, err)
 	if undo == nil {
@@ -301,6 +302,7 @@ func TestExpiry(t *testing.T) {
 		s.Clock.Move(g.Ref().Expires.Sub(s.Clock.Now()))
 		_, err = s.Verifier.Renew(t.Context(), g.Ref())
 		iamtest.WantCode(t, err, errs.Unauthenticated)
+		iamtest.Check(t, s.PublishesWill(t, g))
 		_, err = s.Verifier.Verify(t.Context(), s.Good()[who].C)
 		iamtest.WantCode(t, err, errs.Unauthenticated)
 	}

@@ -30,6 +30,27 @@ type Rule struct {
 	Action Action
 	Filter topic.Filter
 	Deny   bool
+	// Exact limits a rule that denies Subscribe to its own filter: "#" then refuses "#", but not "a/#".
+	Exact bool `cbor:",omitempty"`
+}
+
+// SubscribeExactly is how people and the API write the action of an Exact rule.
+const SubscribeExactly = "subscribe-exactly"
+
+// ActionName returns the rule's action as people write it.
+func (r Rule) ActionName() string {
+	if r.Exact {
+		return SubscribeExactly
+	}
+	return r.Action.String()
+}
+
+// covers reports whether the rule decides about a subscription to f.
+func (r Rule) covers(f topic.Filter) bool {
+	if r.Exact {
+		return r.Filter.String() == f.String()
+	}
+	return r.Filter.Covers(f)
 }
 
 // A Rewrite maps the topics a client uses to those of its organisation: a topic
@@ -49,6 +70,10 @@ type Ref struct {
 	Credential string     // which credential was presented, for example "token:3" or "cert:1f"; never a secret
 	Expires    time.Time  // when the credential ends; zero: never
 	Address    netip.Addr // where it connected from; the zero Addr: not known
+
+	// ForWill asks Verifier.Renew for the grant under which the client's will is published. Only a revocation
+	// refuses that. The credential may have expired, and the settings of its issuer or login service may have changed.
+	ForWill bool `cbor:",omitempty"`
 }
 
 // A Question is a topic of the organisation on which a client asks KeepMQ itself.

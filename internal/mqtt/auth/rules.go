@@ -1,6 +1,10 @@
 package auth
 
-import "github.com/keepmq/keepmq/internal/mqtt/topic"
+import (
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+)
 
 // scanned is up to how many rules are looked at one after the other: then a tree
 // is faster.
@@ -9,7 +13,7 @@ const scanned = 4
 // A ruleSet holds the rules of one action, in order.
 type ruleSet struct {
 	list []Rule
-	tree ruleIndex // nil if the rules are few
+	tree ruleIndex // nil if the rules are few, or one is Exact
 }
 
 // A ruleIndex finds the last rule that applies, and returns its index or -1.
@@ -53,7 +57,7 @@ func newRuleSets(rules []Rule) *ruleSets {
 
 func newRuleSet(list []Rule) ruleSet {
 	s := ruleSet{list: list}
-	if len(list) > scanned {
+	if len(list) > scanned && !slices.ContainsFunc(list, func(r Rule) bool { return r.Exact }) {
 		tree := new(ruleTree)
 		for i, r := range list {
 			tree.filters.Update(r.Filter, func(int, bool) (int, bool) { return i, true })
@@ -82,7 +86,7 @@ func (s *ruleSet) lastCovering(f topic.Filter) int {
 		return s.tree.lastCovering(f)
 	}
 	for i := len(s.list) - 1; i >= 0; i-- {
-		if s.list[i].Filter.Covers(f) {
+		if s.list[i].covers(f) {
 			return i
 		}
 	}

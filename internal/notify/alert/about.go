@@ -120,6 +120,8 @@ var rules = []About{
 	{"route.backlog", Condition, "A route's backlog is half full", Medium, "/routes",
 		"The route's page shows its last error. Repair the destination, or resume the route."},
 	{"route.rejected", Event, "A route's messages were rejected", Medium, "/routes", "The route's page shows why. Fix the cause, and retry them there."},
+	{RuleDropped, Event, "Messages of a connected client are dropped", Medium, "/refusals",
+		"The alert names the client, the topic and the remedy. Resolve it afterwards: if messages are still dropped, it comes back within a minute."},
 	{"queue.half", Condition, "A queue is half full", Medium, "/clients", "Connect its client, or delete the session if nobody needs it."},
 	{"connect.refused", Event, "Repeated authentication failures", Medium, "/refusals",
 		"Somebody may be guessing, or a device has an old token. If the address is not yours, lock it out."},

@@ -44,6 +44,14 @@ import (
 // Window is for how long the same alert is counted and not sent again.
 const Window = time.Hour
 
+// windowOf returns the Window of a rule. Drops go on until somebody mends their cause, so they are sent once a day.
+func windowOf(rule string) time.Duration {
+	if rule == RuleDropped {
+		return day
+	}
+	return Window
+}
+
 const (
 	maxAlerts     = 2000   // kept of an organisation; the oldest goes first
 	maxDeliveries = 2000   // kept of a receiver, besides those that wait
@@ -84,6 +92,7 @@ type Service struct {
 	outbox   *outbox.Outbox
 	resender resender
 	facts    facts
+	drops    recentDrops
 	clones   cloneDetector
 }
 
@@ -93,6 +102,7 @@ func New(c Config) *Service {
 		c.Now = time.Now
 	}
 	s := &Service{Config: c, Alarms: noAlarms{}, facts: facts{wake: background.NewSignal()}}
+	s.drops.wake = background.NewSignal()
 	s.outbox = s.newOutbox()
 	return s
 }
@@ -156,7 +166,7 @@ func (s *Service) RaiseIn(ctx context.Context, tx *store.Tx, a Alert) error {
 	if a.Rule == incidentUpdate || a.Rule == "history.input" || a.Rule == "device.unmapped" || strings.HasPrefix(a.Rule, "queue.") {
 		most = maxUpdate
 	}
-	if a.Rule == "route.changed" { // it lists a command for each choice
+	if a.Rule == "route.changed" || a.Rule == RuleDropped { // they list several commands
 		most = maxUpdate
 	}
 	if slices.Contains(troubleRules, a.Rule) { // it may name several parts and periods
@@ -207,7 +217,7 @@ func (s *Service) insert(ctx context.Context, tx *store.Tx, a Alert, now time.Ti
 // count counts a for the same alert of before, if there is one.
 func count(ctx context.Context, tx *store.Tx, a Alert, now time.Time) (bool, error) {
 	const q = `SELECT id FROM alert WHERE org = $1 AND rule = $2 AND subject IN ($3, $4) AND first_at > $5 AND state <> 'resolved'`
-	same, err := store.Column[string](ctx, tx, q, a.Org, a.Rule, sealed.AlertSubject.Hash(tx, a.Subject), a.Subject, now.Add(-Window).UnixMicro())
+	same, err := store.Column[string](ctx, tx, q, a.Org, a.Rule, sealed.AlertSubject.Hash(tx, a.Subject), a.Subject, now.Add(-windowOf(a.Rule)).UnixMicro())
 	if err != nil {
 		return false, fmt.Errorf("count alert: %w", err)
 	}

@@ -18,11 +18,15 @@ import (
 // deviceMention matches TYPE:ID and former names, with what principals and client ids put before them.
 var deviceMention = regexp.MustCompile(`[\w.-]+:[\w.:~-]+`)
 
+// topicMention matches a topic in the summary of dropped messages. It may have a device's id without its type.
+var topicMention = regexp.MustCompile(`on the topic "((?:[^"\\]|\\.)*)"`)
+
 // deletedDevices finds the texts that are about some deleted devices.
 type deletedDevices struct {
 	formerNames map[string]bool
 	lineages    map[string]records.Lineage
-	types       []string // of the organisation, except those that may also stand before a TYPE:ID
+	namesByID   map[string][]string // the TYPE:ID of each
+	types       []string            // of the organisation, except those that may also stand before a TYPE:ID
 }
 
 // namesIn returns what may be the TYPE:ID in a mention. Whatever follows a type is an ID, even if it has colons.
@@ -42,15 +46,19 @@ func (d deletedDevices) namesIn(mention string) (names []string) {
 
 // mentionedIn reports whether a text names one of them, and not another device with the same id.
 func (d deletedDevices) mentionedIn(text string, micros int64) bool {
+	var names []string
 	for _, m := range deviceMention.FindAllString(text, -1) {
-		for _, name := range d.namesIn(m) {
-			t, deleted := d.lineages[name].At(micros / 1000)
-			if d.formerNames[name] || deleted && d.formerNames[t.FormerName()] {
-				return true
-			}
+		names = append(names, d.namesIn(m)...)
+	}
+	for _, m := range topicMention.FindAllStringSubmatch(text, -1) {
+		for level := range strings.SplitSeq(m[1], "/") {
+			names = append(names, d.namesByID[level]...)
 		}
 	}
-	return false
+	return slices.ContainsFunc(names, func(name string) bool {
+		t, deleted := d.lineages[name].At(micros / 1000)
+		return d.formerNames[name] || deleted && d.formerNames[t.FormerName()]
+	})
 }
 
 // DeleteAbout deletes the alerts that name deleted devices, and their notifications, within the
@@ -62,13 +70,15 @@ func DeleteAbout(ctx context.Context, tx *store.Tx, org auth.OrgID, all []record
 	}
 	prefixes := []string{"device", "gateway", "user", "client", "d", "g", string(org)}
 	types = slices.DeleteFunc(types, func(typ string) bool { return slices.Contains(prefixes, typ) })
-	d := deletedDevices{map[string]bool{}, map[string]records.Lineage{}, types}
+	d := deletedDevices{map[string]bool{}, map[string]records.Lineage{}, map[string][]string{}, types}
 	for _, t := range all {
 		lineage, err := records.ReadLineage(ctx, tx, org, t.Source)
 		if err != nil {
 			return err
 		}
 		d.formerNames[t.FormerName()], d.lineages[t.Source] = true, lineage
+		_, id, _ := strings.Cut(t.Source, ":")
+		d.namesByID[id] = append(d.namesByID[id], t.Source)
 	}
 	alerts, err := d.alerts(ctx, tx, org)
 	if err != nil {

@@ -159,9 +159,14 @@ func (s *Service) Watch(ctx context.Context, traffic func() iter.Seq2[auth.Princ
 		return errors.Join(s.Recheck(ctx, stillFails, "authority.list", "issuer.keys", "login.unavailable"),
 			s.Recheck(ctx, s.stillDisabled, "webhook.gone"))
 	}
+	const dropsFailure = "cannot raise an alert about dropped messages"
+	newDrops := func(ctx context.Context) error { return s.raiseDrops(ctx, false) }
+	lastingDrops := func(ctx context.Context) error { return s.raiseDrops(ctx, true) }
 	background.Run(ctx, s.Log,
 		background.Job{Do: recheck, Every: everyMinute, Failure: "cannot check whether alerts have ended; retrying"},
 		background.Job{Do: checkFacts, Wake: s.facts.wake},
+		background.Job{Do: newDrops, Wake: s.drops.wake, Rest: background.After(time.Second), Failure: dropsFailure},
+		background.Job{Do: lastingDrops, Every: everyMinute, Failure: dropsFailure},
 		background.Job{Do: s.checkClones, Every: cloneCheck},
 		background.Job{Do: checkTraffic, Every: everyMinute})
 }

@@ -38,13 +38,14 @@ type LoginServiceOptions struct {
 	Body     *string `json:"body,omitempty" nullable:"true" maxLength:"4000" doc:"A JSON object with placeholders; never shown."`
 	Headers  *string `json:"headers,omitempty" nullable:"true" maxLength:"4000" doc:"Lines of Name: value; never shown."`
 	CA       *string `json:"ca,omitempty" nullable:"true" maxLength:"16000" doc:"The service's CA in PEM; default: the system's."`
+	Refusals *string `json:"refusals,omitempty" nullable:"true" maxLength:"200" doc:"Further statuses with which it refuses a login, as in 404, 5xx."`
 	Adopt    *bool   `json:"adopt,omitempty" nullable:"true" doc:"Turn each client that the service accepts into an MQTT user."`
 	Disabled *bool   `json:"disabled,omitempty" nullable:"true" doc:"Refuse its clients, and keep their sessions."`
 }
 
 func (o LoginServiceOptions) change(address, format *string) loginservice.Change {
 	return loginservice.Change{URL: address, Format: format, Method: o.Method, Form: o.Form, Body: o.Body, Headers: o.Headers,
-		CA: o.CA, Adopt: o.Adopt, Disabled: o.Disabled}
+		CA: o.CA, Refusals: o.Refusals, Adopt: o.Adopt, Disabled: o.Disabled}
 }
 
 // NewLoginService is what a login service is made from.
@@ -72,6 +73,7 @@ type LoginService struct {
 	BodyFields  []string   `json:"body_fields,omitempty"`
 	HeaderNames []string   `json:"header_names,omitempty"`
 	CA          string     `json:"ca,omitempty"`
+	Refusals    string     `json:"refusals,omitempty"`
 	Adopt       bool       `json:"adopt"`
 	Disabled    bool       `json:"disabled"`
 	Created     time.Time  `json:"created"`
@@ -86,7 +88,7 @@ type LoginService struct {
 func loginService(x loginservice.Status) LoginService {
 	return LoginService{
 		Name: x.Name, URL: x.URL, Format: x.Format, Method: x.Method, Form: x.Form, BodyFields: x.BodyFields, HeaderNames: x.HeaderNames,
-		CA: x.CA, Adopt: x.Adopt, Disabled: x.Disabled, Created: utc(x.Created), Changed: utc(x.Changed),
+		CA: x.CA, Refusals: x.Refusals, Adopt: x.Adopt, Disabled: x.Disabled, Created: utc(x.Created), Changed: utc(x.Changed),
 		Dependent: x.Dependent, Noted: x.Noted, Adopted: x.Adopted, LastLogin: optional(x.LastLogin), Problem: x.Problem,
 	}
 }

@@ -39,7 +39,7 @@ type User struct {
 
 // Rule allows or denies a user something on the topics that a filter matches.
 type Rule struct {
-	Action string `json:"action" enum:"publish,subscribe,receive" doc:"Reading needs two: subscribe for the filter, receive for each message."`
+	Action string `json:"action" enum:"publish,subscribe,receive,subscribe-exactly" doc:"Reading needs two: subscribe for the filter, receive for each message. subscribe-exactly denies this one filter."`
 	Filter string `json:"filter" minLength:"1" maxLength:"256" doc:"A topic filter. %u stands for the user's name and %c for the client identifier, if it belongs to the user."`
 	Deny   bool   `json:"deny,omitempty"`
 }

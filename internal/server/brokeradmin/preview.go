@@ -130,7 +130,9 @@ func (s *Service) previewClient(ctx context.Context, p *RulePreview, c broker.Cl
 }
 
 func sameRules(a, b *auth.Grant) bool {
-	same := func(x, y auth.Rule) bool { return x.Deny == y.Deny && x.Filter.String() == y.Filter.String() }
+	same := func(x, y auth.Rule) bool {
+		return x.Deny == y.Deny && x.Exact == y.Exact && x.Filter.String() == y.Filter.String()
+	}
 	for _, action := range []auth.Action{auth.Publish, auth.Subscribe, auth.Receive} {
 		if !slices.EqualFunc(a.Rules(action), b.Rules(action), same) {
 			return false

@@ -64,6 +64,9 @@ func (e *env) printLoginService(x client.LoginService) error {
 	if len(x.HeaderNames) > 0 {
 		facts = append(facts, "Headers", strings.Join(x.HeaderNames, ", "))
 	}
+	if x.Refusals != "" {
+		facts = append(facts, "Also refuses with", x.Refusals)
+	}
 	facts = append(facts, "State", loginServiceState(x))
 	if x.Problem != "" {
 		facts = append(facts, "Problem", x.Problem)
@@ -80,8 +83,8 @@ func (e *env) printLoginService(x client.LoginService) error {
 
 // loginServiceFlags are the flags that keepmq login-service create and set share.
 type loginServiceFlags struct {
-	url, format, method, body, headersFile, caFile string
-	form, adopt, disabled                          bool
+	url, format, method, body, headersFile, caFile, refusals string
+	form, adopt, disabled                                    bool
 }
 
 func (x *loginServiceFlags) add(c *cobra.Command) {
@@ -93,6 +96,7 @@ func (x *loginServiceFlags) add(c *cobra.Command) {
 	f.StringVar(&x.body, "body", "", "a JSON object with placeholders such as ${username} (default: username, password and clientid)")
 	f.StringVar(&x.headersFile, "headers", "", `file with a "Name: value" on each line, such as the service's key`)
 	f.StringVar(&x.caFile, "authority", "", "PEM file with the authority of its certificate (default: the system's)")
+	f.StringVar(&x.refusals, "refusals", "", "further statuses with which it refuses a login, as in 404,5xx")
 	f.BoolVar(&x.adopt, "adopt", false, "turn each client that it accepts into an MQTT user, with a new session")
 	f.BoolVar(&x.disabled, "disabled", false, "refuse its clients")
 }
@@ -118,6 +122,7 @@ func (x *loginServiceFlags) change(c *cobra.Command) (in client.LoginServiceChan
 		Body:     ifGiven(c, "body", x.body),
 		Headers:  ifGiven(c, "headers", strings.TrimSpace(string(headers))),
 		CA:       ifGiven(c, "authority", string(ca)),
+		Refusals: ifGiven(c, "refusals", x.refusals),
 		Adopt:    ifGiven(c, "adopt", x.adopt),
 		Disabled: ifGiven(c, "disabled", x.disabled),
 	}, nil
@@ -137,7 +142,8 @@ func loginServiceCreate(e *env) *cobra.Command {
 			return err
 		}
 		in := client.NewLoginService{Name: a[0], URL: x.url, Format: x.format, Method: valueOf(given.Method),
-			Form: given.Form, Body: given.Body, Headers: given.Headers, CA: given.CA, Adopt: given.Adopt, Disabled: given.Disabled}
+			Form: given.Form, Body: given.Body, Headers: given.Headers, CA: given.CA, Refusals: given.Refusals,
+			Adopt: given.Adopt, Disabled: given.Disabled}
 		return answerOf(r.api().CreateLoginService(ctx, r.org, in)).print(e, e.printLoginService)
 	})
 }

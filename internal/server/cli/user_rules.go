@@ -15,7 +15,8 @@ const ruleHelp = `A rule is "allow" or "deny", then "publish", "subscribe", "rec
 or "read" (subscribe and receive), then a topic filter, in which %u stands for the
 user's name and %c for the client identifier, if it belongs to the user:
 "allow publish sensors/%u/#". The last matching rule decides, and no match means
-denied. The organisation's rules (keepmq org rules) come before a user's own.`
+denied. The organisation's rules (keepmq org rules) come before a user's own.
+"deny subscribe-exactly #" refuses that one filter, and no narrower one.`
 
 func userRules(e *env) *cobra.Command {
 	c := newCommand("rules NAME RULE...", "Replace the rules of an MQTT user", cobra.MinimumNArgs(2))

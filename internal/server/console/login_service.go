@@ -77,6 +77,8 @@ func loginServiceForm(x loginservice.Status) []input {
 			Hint: "A JSON object with placeholders such as ${username}. The default has username, password and clientid." + keep},
 		input{Name: "headers", Label: "Headers", Type: "area", Rows: 3, Optional: true, Secret: true, Hint: "One Name: value per line." + keep},
 		input{Name: "ca", Label: "Its CA", Value: x.CA, Type: "area", Optional: true, Hint: "In PEM, if its certificate is from a private CA."},
+		input{Name: "refusals", Label: "Also refuses with", Value: x.Refusals, Max: 200, Optional: true,
+			Hint: "Further HTTP statuses that mean a wrong login, as in 404, 5xx."},
 		input{Name: "adopt", Label: "Accepted clients", Value: strconv.FormatBool(x.Adopt),
 			Choices: []choice{{"false", "Keep asking the service"}, {"true", "Adopt them as MQTT users"}},
 			Hint:    "An adopted client starts a new session, and the service is never asked about it again."},
@@ -122,7 +124,7 @@ func (s *server) changeLoginService(r *http.Request, actor iam.Actor, org auth.O
 	change := loginservice.Change{
 		URL: hidden("url"), Body: hidden("body"), Headers: hidden("headers"),
 		Format: new(posted(r, "format")), Method: new(posted(r, "method")), CA: new(posted(r, "ca")),
-		Form: new(posted(r, "encoding") == "true"), Adopt: new(posted(r, "adopt") == "true"),
+		Form: new(posted(r, "encoding") == "true"), Adopt: new(posted(r, "adopt") == "true"), Refusals: new(posted(r, "refusals")),
 	}
 	if name == "" {
 		return logins.Create(ctx, actor, org, posted(r, "name"), change)

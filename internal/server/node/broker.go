@@ -111,6 +111,7 @@ func (n *Node) openBroker() (err error) {
 	c.Connected, c.Disconnected, c.Used, c.Gone = n.noteConnect, n.noteDisconnect, n.noteUse, n.monitor.Forget
 	c.Reported = func(r broker.Report) { n.presence.Reported(r.Org, r.Device, r.At) }
 	c.Refused, c.Failed, c.Answered = n.noteRefused, n.noteFailed, n.answered()
+	c.Dropped = n.alerts.NoteDrop
 	n.broker, err = n.front.open(c)
 	return err
 }

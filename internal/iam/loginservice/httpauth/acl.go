@@ -29,6 +29,7 @@ type Entry struct {
 	Publish   bool   `json:"p,omitempty"`
 	Subscribe bool   `json:"s,omitempty"`
 	Deny      bool   `json:"d,omitempty"`
+	Exact     bool   `json:"e,omitempty"` // it denies only a subscription to Filter itself
 }
 
 // Rules returns the entries as the rules of a user. EMQX checks only subscriptions, so the
@@ -36,6 +37,10 @@ type Entry struct {
 func (acl ACL) Rules() []records.Rule {
 	rules := []records.Rule{}
 	for _, e := range acl {
+		if e.Exact {
+			rules = append(rules, records.Rule{Action: auth.SubscribeExactly, Filter: e.Filter, Deny: true})
+			continue
+		}
 		add := func(action auth.Action) {
 			rules = append(rules, records.Rule{Action: action.String(), Filter: e.Filter, Deny: e.Deny})
 		}
@@ -193,9 +198,7 @@ func (r *aclReader) readTopic(n int, e Entry, text, condition string) error {
 		if !e.Subscribe {
 			return nil
 		}
-		if e.Deny {
-			condition = "eq"
-		}
+		e.Exact = e.Deny
 	}
 	filter, err := r.filterOf(text, literal)
 	switch {

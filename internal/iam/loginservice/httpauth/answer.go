@@ -7,9 +7,13 @@ import (
 	"mime"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safehttp"
 )
 
@@ -26,19 +30,52 @@ type Verdict struct {
 
 func denied(format string, args ...any) Verdict { return Verdict{Reason: fmt.Sprintf(format, args...)} }
 
-// denialStatuses say that the credentials are wrong. 404 is not among them, because a wrong URL gives it too.
-var denialStatuses = []int{http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden, http.StatusUnprocessableEntity}
+// troubleStatuses are the statuses 4xx that come from a wrong URL, a wrong request or too many
+// requests at least as often as from a wrong password. All others refuse.
+var troubleStatuses = []int{http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusRequestTimeout,
+	http.StatusUnsupportedMediaType, http.StatusTooManyRequests}
+
+// maxRefusals bounds Spec.Refusals, in bytes.
+const maxRefusals = 200
+
+var statusPattern = regexp.MustCompile(`^[2-5](\d\d|xx)$`)
+
+func (t *Template) parseRefusals() error {
+	t.refusals = strings.Fields(strings.ToLower(strings.ReplaceAll(t.spec.Refusals, ",", " ")))
+	wrong := slices.ContainsFunc(t.refusals, func(status string) bool { return !statusPattern.MatchString(status) })
+	if wrong || len(t.spec.Refusals) > maxRefusals {
+		return errs.E(errs.Invalid, `refusals must be HTTP statuses from 200 to 599 or their classes, as in "404, 5xx", in at most %d bytes`, maxRefusals)
+	}
+	return nil
+}
 
 // Read returns the verdict in an answer, or an error for the service's owner if there is none.
 // Neither quotes the body, in which a service may repeat the password.
 func (t *Template) Read(a safehttp.Answer, now time.Time) (Verdict, error) {
+	v, err := t.verdictIn(a, now)
+	status := strconv.Itoa(a.Status)
 	switch {
-	case slices.Contains(denialStatuses, a.Status):
+	case !errors.As(err, new(unknownAnswer)):
+		return v, err
+	case slices.Contains(t.refusals, status), slices.Contains(t.refusals, status[:1]+"xx"):
+		return denied("%v", err), nil
+	}
+	return Verdict{}, fmt.Errorf("%w; if the service refuses a login in this way, add %s to its refusals with --refusals", err, status)
+}
+
+// An unknownAnswer says neither yes nor no. Spec.Refusals can make it a no.
+type unknownAnswer string
+
+func (u unknownAnswer) Error() string { return string(u) }
+
+func (t *Template) verdictIn(a safehttp.Answer, now time.Time) (Verdict, error) {
+	switch {
+	case a.Status/100 == 4 && !slices.Contains(troubleStatuses, a.Status):
 		return denied("the answer has status %d", a.Status), nil
 	case a.Status/100 == 3:
-		return Verdict{}, fmt.Errorf("the answer has status %d, and passwords follow no redirect; give the final URL", a.Status)
+		return Verdict{}, unknownAnswer(fmt.Sprintf("the answer has status %d, and passwords follow no redirect; give the final URL", a.Status))
 	case a.Status/100 != 2:
-		return Verdict{}, fmt.Errorf("the answer has status %d", a.Status)
+		return Verdict{}, unknownAnswer(fmt.Sprintf("the answer has status %d", a.Status))
 	case a.Cut:
 		return Verdict{}, errors.New("the answer broke off, or has 256 KiB or more")
 	case t.spec.Format == EMQX:
@@ -68,7 +105,7 @@ func readGoAuth(format string, body []byte) (Verdict, error) {
 	}
 	switch {
 	case err != nil || answer.OK == nil && answer.Error == nil:
-		return Verdict{}, errors.New(`the answer is not JSON with "ok": true or false`)
+		return Verdict{}, unknownAnswer(`the answer is not JSON with "ok": true or false`)
 	case answer.OK == nil || !*answer.OK:
 		return denied(`the answer's "ok" is not true`), nil
 	}
@@ -80,7 +117,7 @@ func readEMQX(a safehttp.Answer, now time.Time) (Verdict, error) {
 		return Verdict{Allowed: true}, nil
 	}
 	if a.Status != http.StatusOK {
-		return Verdict{}, fmt.Errorf("the answer has status %d; only 200 and 204 can allow", a.Status)
+		return Verdict{}, unknownAnswer(fmt.Sprintf("the answer has status %d; only 200 and 204 can allow", a.Status))
 	}
 	fields := fieldsOf(a)
 	switch result := fields["result"]; result {
@@ -88,7 +125,7 @@ func readEMQX(a safehttp.Answer, now time.Time) (Verdict, error) {
 	case "deny", "ignore":
 		return denied("the answer's result is %s", result), nil
 	default:
-		return Verdict{}, errors.New(`the answer is not JSON with "result": "allow", "deny" or "ignore"`)
+		return Verdict{}, unknownAnswer(`the answer is not JSON with "result": "allow", "deny" or "ignore"`)
 	}
 	expires, err := readExpiry(fields["expire_at"])
 	if err != nil {

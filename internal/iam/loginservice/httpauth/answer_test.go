@@ -28,6 +28,8 @@ func TestAnswers(t *testing.T) {
 		{EMQX, 401, allow, "denied"}, // emqx 2939
 		{EMQX, 404, "", "doubt"},     // emqx 4994
 		{EMQX, 429, "", "doubt"},
+		{EMQX, 423, "", "denied"},
+		{GoAuthStatus, 409, "", "denied"},
 		{EMQX, 500, allow, "doubt"},
 		{EMQX, 302, allow, "doubt"},
 		{EMQX, 201, allow, "doubt"},
@@ -72,6 +74,42 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
+func TestStatedRefusals(t *testing.T) {
+	const allow = `{"result": "allow"}`
+	for _, c := range []struct {
+		refusals   string
+		status     int
+		body, want string
+	}{
+		{"404", 404, "", "denied"},
+		{"404", 500, "", "add 500 to its refusals"},
+		{" 404,5XX ", 503, allow, "denied"},
+		{"302", 302, "", "denied"},
+		{"200", 200, "no such user", "denied"},
+		{"200", 200, allow, "allowed"},
+		{"2xx", 200, `{"result": "allow", "expire_at": "soon"}`, "expire_at must be"}, // a yes that cannot be used is no wrong password
+		{"", 200, "no such user", "add 200 to its refusals"},
+	} {
+		v, err := compiled(t, Spec{Format: EMQX, Refusals: c.refusals}).Read(safehttp.Answer{Status: c.status, Body: []byte(c.body)}, now)
+		got := "denied"
+		if v.Allowed {
+			got = "allowed"
+		}
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+	for _, bad := range []string{"40", "100", "600", "4x4", "404-410", "all", strings.Repeat("404,", 60)} {
+		_, err := Compile(Spec{URL: "https://auth.example.com", Format: EMQX, Method: http.MethodPost, Refusals: bad})
+		if err == nil || !strings.Contains(err.Error(), "refusals must be") {
+			t.Errorf("%q: %v", bad, err)
+		}
+	}
+}
+
 func entry(permission, action, filter, more string) string {
 	return fmt.Sprintf(`{"permission": %q, "action": %q, "topic": %q %s}`, permission, action, filter, more)
 }
@@ -101,7 +139,8 @@ var aclCases = [][2]string{
 	{entry("allow", "pub", "${client_attrs.wild}", ""), "^acl entry 1 is left out"},
 	{entry("allow", "pub", "100%c", ""), "^acl entry 1 is left out"},
 	{entry("deny", "pub", "a", `, "retain": true`), "^deny write a;acl entry 1 denies all"},
-	{entry("deny", "sub", "eq #", ""), "^deny read #;acl entry 1 denies all"},
+	{entry("deny", "sub", "eq #", ""), "^deny subscribe-exactly #$"},
+	{entry("deny", "all", "eq a/+", `, "qos": 1`), `^deny subscribe-exactly a/\+;acl entry 1 denies all`},
 
 	{entry("deny", "pub", "${cert_common_name}", ""), "^error.*placeholder"},
 	{entry("deny", "pub", "a/#/b", ""), "^error.*topic filter"},

@@ -49,6 +49,8 @@ type Spec struct {
 	Form    bool   `json:"form,omitempty"`    // the body is sent as a form, and not as JSON
 	Body    string `json:"body,omitempty"`    // a JSON object; "": defaultBody
 	Headers string `json:"headers,omitempty"` // lines of "Name: value"
+	// Refusals lists further statuses with which the service says no, as in "404, 5xx".
+	Refusals string `json:"refusals,omitempty"`
 }
 
 // A Login is what a client has presented.
@@ -84,9 +86,10 @@ var (
 
 // A Template is a Spec that has been checked. It is immutable.
 type Template struct {
-	spec    Spec
-	body    map[string]any
-	headers map[string]string
+	spec     Spec
+	body     map[string]any
+	headers  map[string]string
+	refusals []string // the entries of Spec.Refusals
 }
 
 // Compile checks a Spec.
@@ -104,6 +107,9 @@ func Compile(s Spec) (*Template, error) {
 	}
 	t := &Template{spec: s}
 	if err := t.parseBody(); err != nil {
+		return nil, err
+	}
+	if err := t.parseRefusals(); err != nil {
 		return nil, err
 	}
 	if err := t.parseHeaders(); err != nil {

@@ -1,0 +1,102 @@
+package broker
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
+)
+
+// dropWatch is a broker with small limits, whose user "narrow" may publish only below ok/.
+type dropWatch struct {
+	*world
+	drops chan refusal.Drop
+}
+
+func watchDrops(t *testing.T) dropWatch {
+	drops := make(chan refusal.Drop, 100)
+	w := start(t, func(c *Config) {
+		c.Dropped = func(d refusal.Drop) { drops <- d }
+		c.Limits = quota.Defaults()
+		c.Limits = c.Limits.With(quota.ClientPacket, 4000)
+		c.Limits = c.Limits.With(quota.ClientPayload, 1000)
+	})
+	w.dir.add(testOrg, "narrow", func(s *auth.Spec) { s.Rules = []auth.Rule{{Action: auth.Publish, Filter: filter("ok/#")}} })
+	return dropWatch{w, drops}
+}
+
+// want checks the next report.
+func (w dropWatch) want(t *testing.T, client, topic, remedy string) {
+	t.Helper()
+	select {
+	case d := <-w.drops:
+		if d.Org != string(testOrg) || d.Client != client || d.Topic != topic || d.Reason == "" || !strings.Contains(d.Remedy, remedy) {
+			t.Errorf("got %+v, want %s on %s with %q", d, client, topic, remedy)
+		}
+	case <-time.After(time.Minute):
+		t.Fatalf("the drop on %s is not reported", topic)
+	}
+}
+
+func narrow(p *mqtt.Connect) { as(p, testOrg, "narrow") }
+
+func TestEveryRefusedMessageIsReported(t *testing.T) {
+	both(t, func(t *testing.T, v mqtt.Version) {
+		for qos := range byte(3) {
+			for _, c := range []struct {
+				topic  string
+				size   int
+				remedy string
+			}{
+				{"other", 1, "Allow the client"},
+				{"ok/payload", 2000, "limit set client.payload="},
+				{"ok/packet", 5000, "limit set client.packet=1048576 client.payload=1048576"},
+				{"ok/+", 1, "Correct the topic"},
+			} {
+				w := watchDrops(t)
+				sender := w.connect(v, "sender", narrow)
+				sender.publish("ok/first", "is no drop")
+				sender.send(pub(c.topic, strings.Repeat("x", c.size), qos, uint16(qos)*7))
+				w.want(t, "sender", c.topic, c.remedy)
+			}
+		}
+	})
+}
+
+func TestDroppedWillIsReportedUnlessItIsABridgesState(t *testing.T) {
+	w := watchDrops(t)
+	const state = "$SYS/broker/connection/site/state"
+	bridge := w.connect(mqtt.V311, "bridge", willed(0, narrow, func(p *mqtt.Connect) { p.Will.Topic = state }))
+	bridge.publish(state, "1")
+	w.connect(mqtt.V311, "plug", willed(0, narrow))
+	w.want(t, "plug", "will", "Allow the client")
+}
+
+func TestMessageAboveTheReceiversMaximumIsReported(t *testing.T) {
+	w := watchDrops(t)
+	small := w.connect(mqtt.V5, "small", func(p *mqtt.Connect) { p.Properties.MaximumPacketSize = mqtt.Some[uint32](200) })
+	small.sub("#", 1)
+	w.connect(mqtt.V5, "sender", nil).publish("list", strings.Repeat("x", 500))
+	w.want(t, "small", "list", "client's settings")
+}
+
+func TestRetainedLimitIsReportedWithItsTopic(t *testing.T) {
+	for qos := range byte(3) {
+		drops := make(chan refusal.Drop, 100)
+		durably(t, func(c *Config) {
+			c.Dropped = func(d refusal.Drop) { drops <- d }
+			c.Limits = quota.Defaults()
+			c.Limits = c.Limits.With(quota.OrgRetained, 1)
+		}, func(t *testing.T, s *stable) {
+			c := s.connect(mqtt.V5, "sender", nil)
+			c.send(retain("first", "x", 1, 1))
+			c.expectAck(mqtt.PUBACK, 1, mqtt.Success)
+			c.send(retain("second", "x", qos, uint16(qos)*7), pub("later", "x", 0, 0))
+			dropWatch{drops: drops}.want(t, "sender", "second", "org.retained")
+		})
+	}
+}

@@ -1,0 +1,84 @@
+package loginservice
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/loginservice/httpauth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// An MQTT user has one password and one list of rules. If the clients of a name have several, adopting the
+// first would lock the others out, or give them its rights. So each login is compared with the previous one
+// of its name, and a difference is remembered for as long as the name is.
+
+// In what two logins of a name have differed. The values are stored.
+const (
+	differInPasswords = "passwords"
+	differInRights    = "rights"
+)
+
+// hashBytes is the length of the hashes in a fingerprint: enough to notice a difference, and too short to identify a password.
+const hashBytes = 4
+
+// A loginHistory is what is kept of the logins of one name.
+type loginHistory struct {
+	fingerprint string // of the latest login, as PASSWORD.CLIENT.RIGHTS; "": none is known
+	differs     string // "": all logins were alike
+}
+
+// ScanRow reads the value from a database row.
+func (h *loginHistory) ScanRow(row store.Scanner) error { return row.Scan(&h.fingerprint, &h.differs) }
+
+// followedBy returns the history after one more login. Other rights for the same client id are
+// a change in the service, and no sign of a second client.
+func (h loginHistory) followedBy(fingerprint string) loginHistory {
+	next := loginHistory{fingerprint, h.differs}
+	before, now := strings.Split(h.fingerprint, "."), strings.Split(fingerprint, ".")
+	const password, client, rights = 0, 1, 2
+	switch {
+	case h.differs != "" || len(before) != len(now):
+	case before[password] != now[password]:
+		next.differs = differInPasswords
+	case before[client] != now[client] && before[rights] != now[rights]:
+		next.differs = differInRights
+	}
+	return next
+}
+
+// check refuses the adoption of a name whose logins have differed.
+func (h loginHistory) check() error {
+	switch h.differs {
+	case differInPasswords:
+		return obstacle("it has logged in with several passwords, and a user has only one; give each client its own name, or create this user yourself")
+	case differInRights:
+		return obstacle("its client ids have got different rights; give each client its own name, or create this user yourself")
+	}
+	return nil
+}
+
+// fingerprintOf returns keyed hashes that compare equal only within one name of one service.
+func (r *Service) fingerprintOf(e *Endpoint, l httpauth.Login, v httpauth.Verdict) string {
+	var hashes []string
+	for _, part := range []string{l.Password.Reveal(), l.ClientID, v.ACL.Encode()} {
+		mac := r.core.Ring.MAC("registry/login fingerprint/1\x00", fmt.Appendf(nil, "%q %q %q", e.uid, l.Username, part))
+		hashes = append(hashes, hex.EncodeToString(mac[:hashBytes]))
+	}
+	return strings.Join(hashes, ".")
+}
+
+// historyOf returns what is known of a name's logins so far.
+func (r *Service) historyOf(ctx context.Context, e *Endpoint, user string) (loginHistory, error) {
+	if login, found := r.logins.get(clientKey{e.org, user}); found && login.service == e.uid {
+		return login.history, nil
+	}
+	const q = `SELECT fingerprint, differs FROM login_client WHERE org = $1 AND name = $2`
+	stored, err := iam.List[loginHistory](iam.ForOrg(ctx, e.org), r.core, q, e.org, user)
+	if err != nil || len(stored) == 0 {
+		return loginHistory{}, err
+	}
+	return stored[0], nil
+}
