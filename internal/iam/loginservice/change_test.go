@@ -94,7 +94,7 @@ func TestTrialTellsOfLocksAndUnusableNames(t *testing.T) {
 	}
 }
 
-// EMQX publishes the will at expire_at too (emqx 14192).
+// EMQX publishes the will at expire_at too (emqx 13473, 14192 and 15170; mosquitto-go-auth 215).
 func TestOnlyARevocationDropsTheWill(t *testing.T) {
 	f := newFleet(t)
 	f.service.Answer(fmt.Sprintf(`{"result": "allow", "expire_at": %d}`, f.Clock.Now().Add(time.Minute).Unix()))

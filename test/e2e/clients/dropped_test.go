@@ -9,7 +9,8 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/loginservice/logintest"
 )
 
-// Zigbee2MQTT's list of devices outgrows the default limit. The alert's own command makes it pass.
+// Zigbee2MQTT's list of devices outgrows the default limit (zigbee2mqtt 13030 and 23771, emqx 12527, MQTT.js 1005).
+// The alert's own command makes it pass.
 func TestAlertHasTheRemedyForALargeMessage(t *testing.T) {
 	f := newLoginFleet(t)
 	list := f.file(strings.Repeat("x", 3<<20))
