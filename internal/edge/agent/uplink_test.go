@@ -70,10 +70,14 @@ func TestCutEverywhere(t *testing.T) {
 			s, p := openTestSpool(t, d, 1<<20)
 			put(t, s, batchOf(1, n))
 			stop := b.start(s, p)
-			whole := false
 			select {
 			case <-cut:
 			case <-waiting(b, n):
+			}
+			whole := false
+			select {
+			case <-cut: // the second connection may have delivered everything by now
+			default:
 				whole = true
 			}
 			if power && !whole {
