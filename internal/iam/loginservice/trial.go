@@ -111,7 +111,10 @@ func (r *Service) trialNotes(ctx context.Context, e *Endpoint, l httpauth.Login,
 	if err != nil {
 		return nil, err
 	}
-	err = cmp.Or(earlier.followedBy(r.fingerprintOf(e, l, v)).check(), checkAdoptable(ctx, r.core, e.org, l, v))
+	if shared := earlier.followedBy(r.fingerprintOf(e, l, v)).check(); shared != nil {
+		return append(notes, errs.Message(shared)), nil
+	}
+	err = checkAdoptable(ctx, r.core, e.org, l, v)
 	if errs.CodeOf(err) == errs.Conflict {
 		return append(notes, errs.Message(err)), nil
 	}
