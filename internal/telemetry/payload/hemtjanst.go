@@ -1,6 +1,8 @@
 package payload
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -28,12 +30,14 @@ type hemtjanst struct {
 	devices   map[string]*homeDevice // by the topic of the announcement
 	features  map[ownTopic]homeFeature
 	reachable map[string]*homeDevice // by topic, for the janitor
+	early     earlyValues
 }
 
 type homeDevice struct {
 	name        string
 	owner       auth.Principal
 	topics      []string // of its features
+	root        string   // version 0
 	leaveID     string   // version 0
 	unreachable bool
 }
@@ -73,7 +77,7 @@ func (d *hemtjanst) Decode(m *Message, out *Result) {
 			device.setReachable(m.Payload, out)
 		}
 	default:
-		d.value(m, out)
+		d.value(m, kind, out)
 	}
 }
 
@@ -89,19 +93,19 @@ func (d *hemtjanst) announce(m *Message, prefix string, version0 bool, id string
 		return
 	}
 	features := fields.object("features", "feature")
-	size := len(key) + len(fields.text("root")) + len(fields.text("lastWillID"))
+	size := len(key) + len(fields.text("root")) + len(fields.text("topic")) + len(fields.text("lastWillID"))
 	if len(d.devices) >= d.room.Devices() || len(d.features)+len(features) >= d.room.Devices() || size > maxNameSize {
 		out.tooMany("devices and features")
 		return
 	}
-	device := &homeDevice{name: id, owner: m.From, leaveID: fields.text("lastWillID")}
+	device := &homeDevice{name: id, owner: m.From, root: cmp.Or(fields.text("topic"), id), leaveID: fields.text("lastWillID")}
 	device.unreachable = before != nil && before.unreachable && !version0
 	d.devices[key] = device
 	root := prefix + "current/" + fields.text("root") + "/"
 	for name := range features {
 		about, topic := features.object(name), root+name
 		if version0 {
-			topic = prefix + version0Topic(id, name, about)
+			topic = prefix + version0Topic(device.root, name, about)
 		}
 		d.follow(topic, homeFeature{device, name, homeUnit(name, about.text("unit"))}, out)
 	}
@@ -116,6 +120,27 @@ func (d *hemtjanst) announce(m *Message, prefix string, version0 bool, id string
 		d.reachable[root+"reachable"] = device
 	}
 	out.add(u)
+	if !m.Replayed {
+		d.readEarly(m, device, out)
+	}
+}
+
+// readEarly adds the values that a device has sent before this announcement, at the times of their arrival.
+func (d *hemtjanst) readEarly(announcement *Message, device *homeDevice, out *Result) {
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(device.topics))) {
+		key := ownTopic{device.owner, name}
+		f := d.features[key]
+		for _, v := range d.early.take(key, announcement.Arrived) {
+			if f.name == "reachable" {
+				device.setReachable(v.payload, out)
+				continue
+			}
+			b := newBuilder(announcement)
+			b.at = v.at
+			b.add(f.name, bareValue(v.payload), f.unit)
+			out.add(Update{Device: device.name, Event: b.event()})
+		}
+	}
 }
 
 func version0Topic(device, feature string, about object) string {
@@ -165,17 +190,27 @@ func (d *hemtjanst) forget(announcement string) {
 func (d *hemtjanst) leave(m *Message, out *Result) {
 	id := bareText(m.Payload)
 	for _, device := range d.devices {
-		if id != "" && device.owner == m.From && (device.leaveID == id || device.name == id) {
+		if id != "" && device.owner == m.From && (device.leaveID == id || device.name == id || device.root == id) {
 			out.add(Update{Device: device.name, Presence: Offline})
 		}
 	}
 }
 
-func (d *hemtjanst) value(m *Message, out *Result) {
-	f, ok := d.features[ownTopic{m.From, m.Topic.String()}]
-	if !ok || len(m.Payload) == 0 {
+// value reads a message that may be a feature's. kind is the first level of its topic.
+func (d *hemtjanst) value(m *Message, kind string, out *Result) {
+	if len(m.Payload) == 0 {
 		return
 	}
+	key := ownTopic{m.From, m.Topic.String()}
+	f, ok := d.features[key]
+	if !ok {
+		isCommand := kind == "desired" || kind != "current" && lastLevel(key.name) == "set"
+		if !isCommand {
+			d.early.keep(key, m.Payload, m.Published)
+		}
+		return
+	}
+	d.early.drop(key, m.Published)
 	if f.name == "reachable" {
 		f.device.setReachable(m.Payload, out)
 		return

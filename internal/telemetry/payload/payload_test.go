@@ -75,7 +75,7 @@ func (b *bench) decode(text, payload string) *Result {
 		return out
 	}
 	match, matched := b.table.Match(name)
-	m := &Message{Topic: name, Payload: []byte(payload), From: from, Arrived: b.now, Match: match}
+	m := &Message{Topic: name, Payload: []byte(payload), From: from, Arrived: b.now, Published: b.now, Match: match}
 	m.Replayed, m.WrongClock, m.Meanings = b.like.Replayed, b.like.WrongClock, b.like.Meanings
 	m.TimeField = b.like.TimeField
 	b.decoders["esphome"].(Listener).Listen(m, out)
