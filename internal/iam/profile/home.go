@@ -42,31 +42,36 @@ func CheckRole(role string) error {
 	return nil
 }
 
-// CheckHomeRules checks the rules of a user of a home. They say under which topics
-// its devices are known to older clients, besides its name: version 0 leaves that free.
+// CheckHomeRules checks the rules of a user of a home. Each names a root: a topic below
+// which the user may have devices, besides its own name.
 func CheckHomeRules(rules []auth.Rule) error {
 	for i, r := range rules {
 		root, ok := strings.CutSuffix(r.Filter.String(), "/#")
 		first, _, _ := strings.Cut(root, "/")
 		if !ok || r.Action != auth.Publish || r.Deny || slices.Contains(reserved[:], first) || strings.ContainsAny(root, "+%$") || strings.Contains("/"+root+"/", "//") {
-			return errs.E(errs.Invalid, `rule %d: in a home, rules name the topics that older clients know devices of a user by, as in "allow publish light/#"`, i+1)
+			return errs.E(errs.Invalid, `rule %d: in a home, a rule names the root of a user's devices, without "current/" or "desired/", as in "allow publish light/#"`, i+1)
 		}
 	}
 	return nil
 }
 
-// roots returns below what the devices of a provider are in version 0.
-func (id Identity) roots() []string {
-	if !id.Home.V0 {
-		return nil
-	}
-	all := []string{id.Ref.Principal.ID}
-	if CheckHomeRules(id.Rules) == nil {
-		for _, r := range id.Rules {
+// HomeRoots are the topics at and below which a user of a home may have devices. The first is its name.
+type HomeRoots []string
+
+// RootsOf returns the roots of a user with these rules.
+func RootsOf(name string, rules []auth.Rule) HomeRoots {
+	all := HomeRoots{name}
+	if CheckHomeRules(rules) == nil {
+		for _, r := range rules {
 			all = append(all, strings.TrimSuffix(r.Filter.String(), "/#"))
 		}
 	}
 	return all
+}
+
+// Cover reports whether s is one of the roots, or a topic below one.
+func (r HomeRoots) Cover(s string) bool {
+	return slices.ContainsFunc(r, func(root string) bool { return s == root || below(s, root) })
 }
 
 // home gives spec the rights of id in a home organisation. What is published on
@@ -81,7 +86,7 @@ func home(spec *auth.Spec, id Identity) error {
 	var err error
 	switch p.Kind {
 	case auth.User:
-		err = b.resident(id.Role, p.ID, id.roots())
+		err = b.resident(id.Role, RootsOf(p.ID, id.Rules), id.Home.V0)
 		spec.Retain = true
 		b.guard("device/+", "provider/+")
 		if id.Home.V0 {
@@ -118,8 +123,9 @@ func home(spec *auth.Spec, id Identity) error {
 	return err
 }
 
-// resident lets a user do what its role is for. With version 0 there are roots.
-func (b *builder) resident(role, name string, roots []string) error {
+// resident lets a user do what its role is for.
+func (b *builder) resident(role string, roots HomeRoots, v0 bool) error {
+	name := roots[0]
 	if err := CheckRole(role); err != nil {
 		return errs.E(errs.Denied, "%s", errs.Message(err))
 	}
@@ -127,17 +133,25 @@ func (b *builder) resident(role, name string, roots []string) error {
 		return errs.E(errs.Denied, "a user of a home cannot have this name")
 	}
 	if role != Provider {
-		b.actor(len(roots) > 0)
+		b.actor(v0)
 	}
 	if role != Actor {
-		b.provider(name, roots)
+		b.provider(roots, v0)
+	}
+	if role == Actor && v0 {
+		for _, root := range roots[1:] { // a feature's setTopic need not end in "set"
+			b.allow(root+"/#", auth.Publish)
+		}
 	}
 	if role == Provider {
-		own := []string{"desired/" + name + "/#"}
+		var own []string
 		for _, root := range roots {
-			own = append(own, root+"/#")
+			own = append(own, "desired/"+root+"/#")
+			if v0 {
+				own = append(own, root+"/#")
+			}
 		}
-		if len(roots) > 0 {
+		if v0 {
 			own = append(own, "discover")
 		}
 		b.watch(own...)
@@ -167,17 +181,20 @@ func (b *builder) actor(v0 bool) {
 }
 
 // provider lets a provider say what its devices are and do.
-func (b *builder) provider(name string, roots []string) {
-	b.allow("current/"+name+"/#", auth.Publish)
+func (b *builder) provider(roots HomeRoots, v0 bool) {
+	for _, root := range roots {
+		b.allow("current/"+root+"/#", auth.Publish)
+	}
 	b.allow("device/+", auth.Publish)
 	b.allow("provider/+", auth.Publish)
+	if !v0 {
+		return
+	}
 	for _, root := range roots {
 		b.allow(root+"/#", auth.Publish)
 		b.allow("announce/"+root+"/#", auth.Publish)
 	}
-	if len(roots) > 0 {
-		b.allow("leave", auth.Publish)
-	}
+	b.allow("leave", auth.Publish)
 }
 
 // watch lets a client receive what filters match. It may subscribe to more than

@@ -108,7 +108,7 @@ func TestHomeVersion0(t *testing.T) {
 	of := resident("bob", profile.Provider, o)
 	of.Rules = rules(t, "light/#", "a/b/#")
 	bridge := grant(t, profile.Home, of)
-	ok("light/hall/on/get", "announce/light/hall", "a/b/on/get", "announce/a/b", "bob/x").not("a/x", "announce/a", "announce/a/x", "light2/x", "current/light/x", "desired/light/x").check(t, bridge, auth.Publish)
+	ok("light/hall/on/get", "announce/light/hall", "a/b/on/get", "announce/a/b", "bob/x").not("a/x", "announce/a", "announce/a/x", "light2/x", "current/light2/x", "desired/light/x").check(t, bridge, auth.Publish)
 	ok("light/hall/on/set", "a/b/on/set").not("a/on/set", "announce/light/hall").check(t, bridge, auth.Receive)
 	provider := grant(t, profile.Home, resident("bob", profile.Provider, o))
 	ok("announce/bob/lamp", "announce/bob", "bob/lamp/on/get", "leave", "current/bob/x", "device/1").
@@ -248,13 +248,31 @@ func TestParseHomeTopic(t *testing.T) {
 	}
 }
 
+// A rule gives a provider a root in version 1 too, and an actor the topics of version 0 that do not end in "set".
+func TestHomeRootsByRule(t *testing.T) {
+	of := resident("bob", profile.Provider, profile.HomeOptions{})
+	of.Rules = rules(t, "lightbulb/#")
+	provider := grant(t, profile.Home, of)
+	ok("current/lightbulb/kitchen/on", "current/bob/x").
+		not("current/outlet/x", "desired/lightbulb/kitchen/on", "lightbulb/kitchen/on/get", "announce/lightbulb/kitchen").check(t, provider, auth.Publish)
+	ok("desired/lightbulb/kitchen/on").not("desired/outlet/x", "lightbulb/kitchen/on/set").check(t, provider, auth.Receive)
+	ok("desired/lightbulb/kitchen/+").check(t, provider, auth.Subscribe)
+
+	of = resident("ann", profile.Actor, profile.HomeOptions{V0: true})
+	of.Rules = rules(t, "outlet/cmd/#")
+	ok("outlet/cmd/porch").not("outlet/state/porch", "announce/outlet/cmd/x", "current/outlet/cmd/x", "ann/x").check(t, grant(t, profile.Home, of), auth.Publish)
+}
+
+var annsRoots = profile.HomeRoots{"ann", "outlet"}
+
 // What a device says of its place must have one meaning only, and be its provider's.
 func TestHomeDevice(t *testing.T) {
 	for s, want := range map[string]bool{
 		`{"root":"ann/lamp"}`: true, `{"name":"Lamp","type":"lightbulb","features":{"on":{}},"root":"ann/hall/lamp","providerID":"7"}`: true,
 		`{"root":"ann/lamp","providerID":null}`: true, ` {"root":"ann/é"} `: true,
 		``: false, `null`: false, `[]`: false, `"ann/x"`: false, `{}`: false, `{"root":null}`: false, `{"root":7}`: false, `{"root":""}`: false,
-		`{"root":"ann"}`: false, `{"root":"ann/"}`: false, `{"root":"bob/lamp"}`: false, `{"root":"annabel/lamp"}`: false, `{"root":"/ann/lamp"}`: false,
+		`{"root":"ann"}`: true, `{"root":"outlet/porch"}`: true, `{"root":"outlet"}`: true, `{"root":"outlets/porch"}`: false,
+		`{"root":"ann/"}`: false, `{"root":"bob/lamp"}`: false, `{"root":"annabel/lamp"}`: false, `{"root":"/ann/lamp"}`: false,
 		`{"root":"ann/+"}`: false, `{"root":"ann/#"}`: false, `{"root":"ann/\u0000"}`: false, `{"root":"Ann/lamp"}`: false,
 		`{"root":"bob/lamp","root":"ann/lamp"}`: false, `{"root":"ann/lamp","root":"bob/lamp"}`: false, `{"root":"ann/lamp","Root":"bob/lamp"}`: false,
 		`{"ROOT":"bob/lamp","root":"ann/lamp"}`: false, `{"Root":"ann/lamp"}`: false, `{"\u0072oot":"bob/x","root":"ann/lamp"}`: false,
@@ -262,7 +280,7 @@ func TestHomeDevice(t *testing.T) {
 		`{"root":"ann/lamp","providerID":7}`: false, `{"root":"ann/lamp","PROVIDERID":"7"}`: false, "{\"root\":\"ann/\xff\"}": false,
 		`{"root":"ann/` + strings.Repeat("x", 65530) + `"}`: false,
 	} {
-		err := profile.CheckHomeDevice([]byte(s), "ann")
+		err := profile.CheckHomeDevice([]byte(s), annsRoots)
 		if (err == nil) != want || err != nil && errs.Message(err) == "" {
 			t.Errorf("%.60s: %v", s, err)
 		}
@@ -281,13 +299,15 @@ func TestHomeAnnounceAndLeave(t *testing.T) {
 		`{"feature":{"on":{"setTopic":"bob/s"}}}`: false, `{"feature":{"on":{"getTopic":"bob/g"}}}`: false, `{"feature":{"on":{"getTopic":"ann/g","GetTopic":"bob/g"}}}`: false,
 		`{"topic":"light/hall","lastWillID":"light/hall","feature":{"on":{"getTopic":"light/hall/g"}}}`: true, // it was announced as that
 		`{"topic":"light"}`: false, `{"lastWillID":"light"}`: true, `{"feature":{"on":{"setTopic":"light/s"}}}`: false,
+		`{"topic":"outlet/porch","lastWillID":"outlet/hub","feature":{"on":{"getTopic":"outlet/state/porch","setTopic":"outlet/cmd/porch"}}}`: true,
+		`{"feature":{"on":{"getTopic":"outlets/porch"}}}`: false, `{"feature":{"on":{"getTopic":"outlet/+"}}}`: false, `{"feature":{"on":null}}`: true,
 		`{"feature":7}`: false, `{"feature":{"on":7}}`: false, `{"topic":"ann/x","Topic":"bob/x"}`: false, `x`: false,
 	} {
-		if _, err := profile.CheckAnnounce([]byte(s), "light/hall", "ann"); (err == nil) != want || err != nil && errs.Message(err) == "" {
+		if _, err := profile.CheckAnnounce([]byte(s), "light/hall", annsRoots); (err == nil) != want || err != nil && errs.Message(err) == "" {
 			t.Errorf("announce %s: %v", s, err)
 		}
 	}
-	a, err := profile.CheckAnnounce([]byte(`{"lastWillID":"7"}`), "ann/lamp", "ann")
+	a, err := profile.CheckAnnounce([]byte(`{"lastWillID":"7"}`), "ann/lamp", annsRoots)
 	if err != nil || a != (profile.Announcement{Topic: "ann/lamp", LeaveID: "7"}) {
 		t.Errorf("announced: %+v, %v", a, err)
 	}
@@ -308,11 +328,11 @@ func FuzzHomeDevice(f *testing.F) {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if profile.CheckHomeDevice(b, "ann") != nil {
+		if profile.CheckHomeDevice(b, profile.HomeRoots{"ann"}) != nil {
 			return
 		}
 		var other struct{ Root, ProviderID string }
-		if err := json.Unmarshal(b, &other); err != nil || !strings.HasPrefix(other.Root, "ann/") {
+		if err := json.Unmarshal(b, &other); err != nil || !strings.HasPrefix(other.Root+"/", "ann/") {
 			t.Fatalf("%q is read as %+v, %v", b, other, err)
 		}
 		if d, err := profile.ParseHomeDevice(b); err != nil || d.Root != other.Root || d.ProviderID != other.ProviderID {

@@ -78,13 +78,19 @@ func ParseHomeDevice(payload []byte) (d HomeDevice, err error) {
 	return d, nil
 }
 
-// CheckHomeDevice checks that the metadata of a device are of one of name's own.
-func CheckHomeDevice(payload []byte, name string) error {
+// CheckHomeDevice checks that the metadata of a device place it within its provider's roots.
+func CheckHomeDevice(payload []byte, roots HomeRoots) error {
 	d, err := ParseHomeDevice(payload)
-	if err == nil && !below(d.Root, name) {
-		err = errs.E(errs.Denied, `the "root" of a device must begin with the name of its provider and a slash`)
+	if err == nil && !roots.Cover(d.Root) {
+		err = outsideRoots("root", d.Root)
 	}
 	return err
+}
+
+// outsideRoots is the refusal of a topic in metadata that the provider may not use.
+func outsideRoots(key, value string) error {
+	return errs.E(errs.Denied, `%q is %q, which is neither below the user's name nor allowed by one of its rules; add a rule such as "allow publish %s/#"`,
+		key, topic.Clip(value), topic.Clip(value))
 }
 
 // An Announcement is what version 0 says of a device.
@@ -109,30 +115,50 @@ func ParseAnnouncement(payload []byte, announced string) (a Announcement, err er
 	return a, err
 }
 
-// CheckAnnounce checks that what is announced is name's own, as is announced itself,
-// and returns it. A leave ID may be any word, but nobody else's topic.
-func CheckAnnounce(payload []byte, announced, name string) (Announcement, error) {
+// CheckAnnounce checks that what is announced lies within the provider's roots, or below announced,
+// which the provider may use. A leave ID may also be any word.
+func CheckAnnounce(payload []byte, announced string, roots HomeRoots) (Announcement, error) {
 	own := func(s string) bool {
-		return s == "" || s == name || below(s, name) || s == announced || announced != "" && below(s, announced)
+		return s == "" || roots.Cover(s) || announced != "" && HomeRoots{announced}.Cover(s)
 	}
 	a, err := ParseAnnouncement(payload, announced)
 	if err != nil {
 		return a, err
 	}
 	if !own(a.Topic) {
-		return a, errs.E(errs.Denied, `"topic" must be the one that is announced, or begin with the name of the provider and a slash`)
+		return a, outsideRoots("topic", a.Topic)
 	}
 	if strings.Contains(a.LeaveID, "/") && !own(a.LeaveID) {
-		return a, errs.E(errs.Denied, `"lastWillID" must have no slash, or begin with the name of the provider and a slash`)
+		return a, outsideRoots("lastWillID", a.LeaveID)
 	}
-	return a, checkFeatures(payload, own)
+	return a, eachFeatureTopic(payload, func(key, name string) error {
+		if !own(name) {
+			return outsideRoots(key, name)
+		}
+		return nil
+	})
 }
 
-// checkFeatures checks the topics that the features of an announced device have of
-// their own.
-func checkFeatures(payload []byte, own func(string) bool) error {
+// AnnouncedTopics returns the topics that an announcement claims for its device: the announced
+// one, the device's root, and those that its features name.
+func AnnouncedTopics(payload []byte, announced string) ([]string, error) {
+	a, err := ParseAnnouncement(payload, announced)
+	if err != nil {
+		return nil, err
+	}
+	all := []string{announced, a.Topic}
+	err = eachFeatureTopic(payload, func(_, name string) error {
+		all = append(all, name)
+		return nil
+	})
+	return all, err
+}
+
+// eachFeatureTopic visits the topics that the features of an announced device have of
+// their own. A null stands for what is absent.
+func eachFeatureTopic(payload []byte, visit func(key, name string) error) error {
 	fields, err := object(payload)
-	if err != nil || len(fields["feature"]) == 0 {
+	if err != nil || isNull(fields["feature"]) {
 		return err
 	}
 	features, err := object(fields["feature"])
@@ -140,6 +166,9 @@ func checkFeatures(payload []byte, own func(string) bool) error {
 		return err
 	}
 	for _, name := range slices.Sorted(maps.Keys(features)) {
+		if isNull(features[name]) {
+			continue
+		}
 		f, err := object(features[name])
 		if err != nil {
 			return err
@@ -149,13 +178,18 @@ func checkFeatures(payload []byte, own func(string) bool) error {
 			if err != nil {
 				return err
 			}
-			if !own(s) {
-				return errs.E(errs.Denied, "%q of a feature must be below the topic of the device, or begin with the name of the provider and a slash", key)
+			if s == "" {
+				continue
+			}
+			if err := visit(key, s); err != nil {
+				return err
 			}
 		}
 	}
 	return nil
 }
+
+func isNull(v json.RawMessage) bool { return len(v) == 0 || string(v) == "null" }
 
 // CheckLeave checks what is said to leave, and reports whether it is name's own in any case.
 func CheckLeave(payload []byte, name string) (own bool, err error) {

@@ -145,14 +145,7 @@ func ReadUser(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (U
 }
 
 // CheckHomeRules checks the rules of a user of a home.
-func CheckHomeRules(ctx context.Context, tx *store.Tx, org auth.OrgID, rules []Rule) error {
-	o, err := ReadOrg(ctx, tx, org)
-	if err != nil {
-		return err
-	}
-	if len(rules) > 0 && !o.Home.V0 {
-		return errs.E(errs.Invalid, "in a home a user has a role; rules are for the topics of version 0, which this home does not have: keepmq org home %s --v0", string(o.ID))
-	}
+func CheckHomeRules(rules []Rule) error {
 	parsed, err := ParseRules(rules)
 	if err != nil {
 		return err
@@ -172,7 +165,7 @@ func (u *User) Settle(ctx context.Context, tx *store.Tx) error {
 			return errs.E(errs.Invalid, "a user of an organisation with profile %q has a role, and no client ids", ProfileHome)
 		}
 		var bad iam.Mistakes
-		bad.Add(CheckHomeRules(ctx, tx, u.Org, u.Rules))
+		bad.Add(CheckHomeRules(u.Rules))
 		bad.Add(profile.CheckRole(u.Role))
 		bad.Add(profile.CheckHomeName(u.Name))
 		bad.Add(iam.CheckHomeUserName(u.Name))

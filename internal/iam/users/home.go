@@ -35,3 +35,19 @@ func (r *Service) SetUserRole(ctx context.Context, a iam.Actor, org auth.OrgID, 
 			Detail: map[string]any{"before": u.Role, "role": role}}, errs.While("update role", err)
 	})
 }
+
+// HomeRoots returns where a user of a home may have devices. One that is deleted has only its name.
+// It checks no permission.
+func (r *Service) HomeRoots(ctx context.Context, user auth.Principal) (profile.HomeRoots, error) {
+	u, err := store.Read(iam.ForOrg(ctx, user.Org), r.core, func(tx *store.Tx) (records.User, error) {
+		return records.ReadUser(ctx, tx, user.Org, user.ID)
+	})
+	if err != nil && errs.CodeOf(err) != errs.NotFound {
+		return nil, iam.Outage.Wrap(err)
+	}
+	rules, err := records.ParseRules(u.Rules)
+	if err != nil {
+		return nil, err
+	}
+	return profile.RootsOf(user.ID, rules), nil
+}

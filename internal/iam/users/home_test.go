@@ -43,7 +43,7 @@ func TestRolesInAHome(t *testing.T) {
 		t.Error("an actor has devices")
 	}
 	iamtest.Check(t, w.Users.SetUserRole(ctx, w.Admin, org, "ann", "provider"))
-	if !mayPublish(t, w, ann, "announce/light/hall") || !mayPublish(t, w, ann, "light/hall/on/get") || mayPublish(t, w, ann, "current/light/hall/on") || mayPublish(t, w, ann, "outlet/1/on/get") {
+	if !mayPublish(t, w, ann, "announce/light/hall") || !mayPublish(t, w, ann, "light/hall/on/get") || !mayPublish(t, w, ann, "current/light/hall/on") || mayPublish(t, w, ann, "outlet/1/on/get") {
 		t.Error("ann's devices are not what the rules say")
 	}
 	no := false
@@ -52,7 +52,7 @@ func TestRolesInAHome(t *testing.T) {
 	if mayPublish(t, w, ann, "light/hall/on/get") {
 		t.Error("version 0 is still there")
 	}
-	iamtest.WantCode(t, w.Users.SetUserRules(ctx, w.Admin, org, "ann", light), errs.Invalid)
+	iamtest.Check(t, w.Users.SetUserRules(ctx, w.Admin, org, "ann", light))
 	iamtest.Check(t, w.Users.SetUserRules(ctx, w.Admin, org, "ann", nil))
 	tenant, err := w.Orgs.CreateOrg(ctx, w.Admin, records.Org{Profile: records.ProfileHome, Home: records.HomeOptions{Prefix: true}})
 	iamtest.Check(t, err)

@@ -199,7 +199,7 @@ func (r *Service) ChangeUserRules(ctx context.Context, a iam.Actor, org auth.Org
 		}
 		rules, text, err := changeRules(u.Rules, to)
 		if err == nil && u.Role != "" {
-			err = records.CheckHomeRules(ctx, tx, org, rules)
+			err = records.CheckHomeRules(rules)
 		}
 		if err != nil {
 			return iam.Effect{}, err

@@ -4,7 +4,8 @@
 //
 // It promises that device/<id> and provider/<id> belong to whoever published them
 // first, for as long as they are there: across reconnects, and after a crash,
-// because the retained message itself says who that was. It promises that after a
+// because the retained message itself says who that was. So do the topics that a
+// device claims, where the rules of several users allow them. It promises that after a
 // provider/<id> was emptied, by whomever and however, every device that named it
 // is said to be unreachable, if not now, then after the next start.
 //
@@ -37,6 +38,8 @@ type Config struct {
 	Log    *slog.Logger
 	// Orgs returns the organisations with the home profile.
 	Orgs func(context.Context) ([]auth.OrgID, error)
+	// Roots returns where a user may have devices.
+	Roots func(context.Context, auth.Principal) (profile.HomeRoots, error)
 }
 
 // A Keeper is the guard of the homes of an engine, and their janitor. Its methods
@@ -111,7 +114,13 @@ func (k *Keeper) check(ctx context.Context, m *engine.Message) (profile.HomeTopi
 	if err != nil {
 		return t, err
 	}
-	if err := says(t, m); err != nil {
+	roots := profile.HomeRoots{m.From.ID}
+	if m.From.Kind == auth.User && len(m.Payload) > 0 && (t.Kind == "device" || t.Kind == "announce") {
+		if roots, err = k.cfg.Roots(ctx, m.From); err != nil {
+			return t, err
+		}
+	}
+	if err := says(t, m, roots); err != nil {
 		return t, errs.E(errs.Denied, "%s", errs.Message(err)) // it is the message, not its topic's name
 	}
 	switch t.Kind {
@@ -122,11 +131,14 @@ func (k *Keeper) check(ctx context.Context, m *engine.Message) (profile.HomeTopi
 	case "leave":
 		err = k.leaves(ctx, t, m)
 	}
-	return t, err
+	if err != nil {
+		return t, err
+	}
+	return t, k.checkClaims(ctx, t, m)
 }
 
 // says checks what m says of itself. Who acts for the organisation may say anything.
-func says(t profile.HomeTopic, m *engine.Message) error {
+func says(t profile.HomeTopic, m *engine.Message, roots profile.HomeRoots) error {
 	user := m.From.Kind == auth.User
 	switch {
 	case t.Kind == "leave" && m.Retain:
@@ -139,10 +151,10 @@ func says(t profile.HomeTopic, m *engine.Message) error {
 	case len(m.Payload) == 0:
 		return nil
 	case t.Kind == "announce":
-		_, err := profile.CheckAnnounce(m.Payload, t.ID, m.From.ID)
+		_, err := profile.CheckAnnounce(m.Payload, t.ID, roots)
 		return err
 	case t.Kind == "device" && user:
-		return profile.CheckHomeDevice(m.Payload, m.From.ID)
+		return profile.CheckHomeDevice(m.Payload, roots)
 	}
 	return nil
 }

@@ -80,7 +80,7 @@ func (h *house) open() {
 	if h.engine, err = partition.OpenLocal(context.Background(), embedded.Options{Dir: h.dir, Log: slog.New(slog.DiscardHandler), Sealer: sealer}); err != nil {
 		h.t.Fatal(err)
 	}
-	h.keeper = home.New(home.Config{Engine: h.engine, Log: slog.New(slog.DiscardHandler), Orgs: h.homes})
+	h.keeper = home.New(home.Config{Engine: h.engine, Log: slog.New(slog.DiscardHandler), Orgs: h.homes, Roots: roots})
 }
 
 func (h *house) homes(context.Context) ([]auth.OrgID, error) {
@@ -208,7 +208,7 @@ func TestOwnership(t *testing.T) {
 		{"bob", "device/1", "", false},
 		{"bob", "device/2", device("ann/lamp", ""), false}, // the root is ann's
 		{"bob", "device/2", device("annabel/lamp", ""), false},
-		{"bob", "device/2", device("bob", ""), false},
+		{"bob", "device/2", device("bobby", ""), false},
 		{"bob", "device/2", "not JSON", false},
 		{"bob", "device/2", `{"root":"bob/x","Root":"ann/x"}`, false},
 		{"bob", "device/2", device("bob/lamp", ""), true},
@@ -383,7 +383,7 @@ func (failing) Retained(context.Context, auth.OrgID, topic.Filter) iter.Seq2[*en
 
 // In doubt, no: what cannot be looked at is refused, and the turn is given back.
 func TestCannotLook(t *testing.T) {
-	k := home.New(home.Config{Engine: failing{}, Log: slog.New(slog.DiscardHandler)})
+	k := home.New(home.Config{Roots: roots, Engine: failing{}, Log: slog.New(slog.DiscardHandler)})
 	for range 3 {
 		m := message(t, "ann", "device/1", device("ann/x", ""))
 		if err := k.Check(t.Context(), m); errs.CodeOf(err) != errs.Unavailable {

@@ -162,19 +162,32 @@ func (k *Keeper) devices(ctx context.Context, org auth.OrgID, prefix string, g m
 			return found, fmt.Errorf("read devices: %w", err)
 		}
 		d, ok := deviceOf(m, prefix)
-		if ok && (g[all] || g[gone{prefix, d.ProviderID}]) {
+		if !ok || !g[all] && !g[gone{prefix, d.ProviderID}] {
+			continue
+		}
+		allowed, err := k.mayHave(ctx, m.From, d.Root)
+		if err != nil {
+			return found, err
+		}
+		if allowed {
 			found = append(found, d)
 		}
 	}
 	return found, nil
 }
 
+// mayHave reports whether a publisher may have a device at root now.
+func (k *Keeper) mayHave(ctx context.Context, who auth.Principal, root string) (bool, error) {
+	if who.Kind != auth.User || (profile.HomeRoots{who.ID}).Cover(root) {
+		return true, nil
+	}
+	roots, err := k.cfg.Roots(ctx, who)
+	return roots.Cover(root), err
+}
+
 // deviceOf reads the metadata of a bridged device. What is not as it must be was
 // published by somebody who may publish anything, and is left alone.
 func deviceOf(m *engine.Message, prefix string) (device, bool) {
-	if m.From.Kind == auth.User && profile.CheckHomeDevice(m.Payload, m.From.ID) != nil {
-		return device{}, false
-	}
 	d, err := profile.ParseHomeDevice(m.Payload)
 	return device{m.Topic.String(), prefix, d}, err == nil && d.ProviderID != ""
 }

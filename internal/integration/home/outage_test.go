@@ -13,7 +13,7 @@ func TestEngineOutage(t *testing.T) {
 	h := newHouse(t)
 	h.keep("device/1", device("ann/one", "gone"))
 	host, client := remotetest.Away(t, h.engine)
-	k := home.New(home.Config{Engine: client, Log: slog.New(slog.DiscardHandler), Orgs: h.homes})
+	k := home.New(home.Config{Roots: roots, Engine: client, Log: slog.New(slog.DiscardHandler), Orgs: h.homes})
 	k.RetryAfter(time.Hour)
 	remotetest.Run(t, k.Run)
 	remotetest.Soon(t, "both first rounds have failed", func() bool {

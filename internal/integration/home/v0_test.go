@@ -62,7 +62,7 @@ func TestLeaveIDs(t *testing.T) {
 }
 
 func TestCannotLookAtAnnouncements(t *testing.T) {
-	k := home.New(home.Config{Engine: failing{}, Log: slog.New(slog.DiscardHandler), Orgs: func(context.Context) ([]auth.OrgID, error) { return nil, nil }})
+	k := home.New(home.Config{Roots: roots, Engine: failing{}, Log: slog.New(slog.DiscardHandler), Orgs: func(context.Context) ([]auth.OrgID, error) { return nil, nil }})
 	leave := message(t, "ann", "leave", "7")
 	leave.Retain = false
 	for _, m := range []struct {

@@ -119,7 +119,7 @@ type NewUser struct {
 
 	Clients []string `json:"clients,omitempty" maxItems:"100" doc:"The client identifiers that %c may stand for in rules; its name if absent. Each belongs to one user."`
 
-	Role string `json:"role,omitempty" enum:"actor,provider,bridge" doc:"Required in a home. Rules there only list the topics that older clients use for its devices, such as publish on light/#."`
+	Role string `json:"role,omitempty" enum:"actor,provider,bridge" doc:"Required in a home. Rules there only list the roots of its devices besides its name, such as publish on light/#."`
 
 	PasswordHash string `json:"password_hash,omitempty" maxLength:"512" doc:"An existing password hash: bcrypt, PBKDF2 with SHA-512 (mosquitto_passwd) or argon2id. KeepMQ rehashes it at the first connect. Absent: a password is generated."`
 

@@ -21,7 +21,7 @@ denied. The organisation's rules (keepmq org rules) come before a user's own.
 func userRules(e *env) *cobra.Command {
 	c := newCommand("rules NAME RULE...", "Replace the rules of an MQTT user", cobra.MinimumNArgs(2))
 	c.Hidden = true
-	c.Long = ruleHelp + "\n\nIn a home, rules name the topics by which older clients know the user's devices, as in \"allow publish light/#\"."
+	c.Long = ruleHelp + "\n\nIn a home, rules name the roots of the user's devices besides its name, as in \"allow publish light/#\"."
 	c.Example = `  keepmq user rules anna "allow publish sensors/%u/#" "allow read sensors/#"`
 	return withRun(c, func(ctx context.Context, a []string) error {
 		rules, err := parseRules(a[1:])

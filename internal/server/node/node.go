@@ -264,7 +264,7 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 // openFaces builds what clients and people talk to.
 func (n *Node) openFaces(context.Context) (err error) {
 	n.budget = newBudget(n.config)
-	n.homes = home.New(home.Config{Engine: n.engine, Log: n.log, Orgs: n.registry.Orgs.Homes})
+	n.homes = home.New(home.Config{Engine: n.engine, Log: n.log, Orgs: n.registry.Orgs.Homes, Roots: n.registry.Users.HomeRoots})
 	n.manage = mgmt.New(mgmt.Config{DB: n.db, Devices: n.registry.Devices, Engine: n.engine, Log: n.log})
 	n.presence = presence.New(presence.Config{DB: n.db, DeviceRegistry: n.registry.Devices, Log: n.log,
 		Settle:  n.cluster.settle(),
