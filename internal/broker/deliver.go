@@ -57,6 +57,22 @@ func (c *conn) Lost(why error) {
 	c.end(e)
 }
 
+// oldQoS2Window is how many messages with QoS 2 may be in flight to a client before MQTT 5, which cannot state
+// a Receive Maximum. A Mosquitto that bridges in acknowledges and drops those beyond its default of 20, and
+// with try_private off it looks like any other client. It has no such limit for QoS 1.
+const oldQoS2Window = 20
+
+// windowRoomLocked returns how many more messages with a QoS may be in flight.
+func (c *conn) windowRoomLocked(qos byte) int {
+	room := c.window - c.out.inflight.len()
+	if qos == 2 && c.version < mqtt.V5 {
+		return min(room, oldQoS2Window-int(c.out.inflight.qos2))
+	}
+	return room
+}
+
+func (c *conn) fitsWindowLocked(qos byte) bool { return c.windowRoomLocked(qos) > 0 }
+
 // sendVolatileLocked sends a QoS 1 or 2 message that is in no queue.
 func (c *conn) sendVolatileLocked(m *engine.Message, d *engine.Delivery) {
 	id := c.freeIDLocked()
@@ -164,7 +180,7 @@ func (c *conn) kickLocked() {
 	o := &c.out
 	// wake and hold come first: a flusher may run while CONNECT is served, which sets persistent.
 	if !o.wake || o.hold > 0 || !c.persistent || o.pumping || o.end != nil ||
-		o.inflight.len() >= c.window || !c.mayReadQueueLocked() {
+		!c.fitsWindowLocked(o.queueQoS) || !c.mayReadQueueLocked() {
 		return
 	}
 	o.pumping = true
@@ -199,7 +215,7 @@ func (c *conn) pump() {
 	o := &c.out
 	for {
 		o.mu.Lock()
-		room := min(c.window-o.inflight.len(), max(o.readSize, minRead))
+		room := min(c.windowRoomLocked(o.queueQoS), max(o.readSize, minRead))
 		if !o.wake || o.hold > 0 || o.end != nil || room <= 0 || !c.mayReadQueueLocked() {
 			o.pumping = false
 			o.mu.Unlock()
@@ -263,8 +279,8 @@ func (c *conn) pump() {
 }
 
 // sendEntryLocked sends one entry of the queue. sent is false if the client
-// must not have it; ok is false if its identifier is still in use, or nothing
-// is sent now.
+// must not have it; ok is false if its identifier is still in use, the window
+// is full, or nothing is sent now.
 func (c *conn) sendEntryLocked(e *engine.Entry) (sent, ok bool) {
 	o := &c.out
 	id := cmp.Or(e.PacketID, packetID(e.Offset))
@@ -275,6 +291,10 @@ func (c *conn) sendEntryLocked(e *engine.Entry) (sent, ok bool) {
 		o.inflight.put(id, outgoing{offset: e.Offset, qos: 2, released: true})
 		c.sendLocked(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: id})
 		return true, true
+	}
+	o.queueQoS = e.Delivery.QoS
+	if !c.fitsWindowLocked(e.Delivery.QoS) {
+		return false, false
 	}
 	// If the entry was sent before, the client may hold the identifier for this very message.
 	freeing := e.StaleID && e.Delivery.QoS == 2 && !e.Sent

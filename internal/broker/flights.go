@@ -6,7 +6,8 @@ package broker
 // place, or next to it.
 type flights struct {
 	places []flight // a power of two of them
-	n      int
+	n      int32
+	qos2   int32 // how many of them have QoS 2
 }
 
 type flight struct {
@@ -17,7 +18,7 @@ type flight struct {
 // leastPlaces is what a table begins with.
 const leastPlaces = 8
 
-func (f *flights) len() int { return f.n }
+func (f *flights) len() int { return int(f.n) }
 
 // find returns where id is, or a place that is not its.
 func (f *flights) find(id uint16) int {
@@ -43,7 +44,7 @@ func (f *flights) get(id uint16) (outgoing, bool) {
 	return p.outgoing, p.id != 0
 }
 
-// put adds a message, or replaces the one of that identifier, which is not 0.
+// put adds a message, or replaces the one of that identifier, which is not 0 and keeps its QoS.
 func (f *flights) put(id uint16, m outgoing) {
 	if f.n > 0 {
 		if p := &f.places[f.find(id)]; p.id == id {
@@ -51,11 +52,14 @@ func (f *flights) put(id uint16, m outgoing) {
 			return
 		}
 	}
-	if 2*f.n >= len(f.places) {
+	if 2*f.len() >= len(f.places) {
 		f.resize(max(leastPlaces, 2*len(f.places)))
 	}
 	f.add(flight{id, m})
 	f.n++
+	if m.qos == 2 {
+		f.qos2++
+	}
 }
 
 // add puts a new message in its place, or behind it: before those that are less far
@@ -84,6 +88,9 @@ func (f *flights) remove(id uint16) {
 		return
 	}
 	f.n--
+	if f.places[at].qos == 2 {
+		f.qos2--
+	}
 	mask := len(f.places) - 1
 	for next := (at + 1) & mask; f.places[next].id != 0 && f.behind(next) > 0; next = (at + 1) & mask {
 		f.places[at] = f.places[next]

@@ -57,6 +57,7 @@ type outbound struct {
 
 	wake     bool // the engine's queue has more than cursor
 	pumping  bool // there is a pump
+	queueQoS byte // of the entry that was looked at last; the next ones probably have the same
 	cursor   engine.Offset
 	readSize int // entries to ask for next
 

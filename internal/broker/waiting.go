@@ -41,7 +41,7 @@ func (c *conn) deliverLocked(m *engine.Message, d engine.Delivery) {
 		c.writeLocked(m, &d, 0, false)
 	case d.QoS == 0:
 		c.keepLocked(&o.pendingQoS0, m, d)
-	case len(o.pending) == 0 && len(o.pendingQoS0) == 0 && o.inflight.len() < c.window && c.hasRoomLocked():
+	case len(o.pending) == 0 && len(o.pendingQoS0) == 0 && c.fitsWindowLocked(d.QoS) && c.hasRoomLocked():
 		c.sendVolatileLocked(m, &d)
 	default:
 		c.keepLocked(&o.pending, m, d)
@@ -100,7 +100,7 @@ func (o *outbound) noteProgress() { o.progress.Store(int64(quota.Now())) }
 // nextPendingLocked returns the list whose first delivery is due, or nil if none can be sent.
 func (c *conn) nextPendingLocked() *[]waiting {
 	o := &c.out
-	mayAcknowledged := len(o.pending) > 0 && o.inflight.len() < c.window
+	mayAcknowledged := len(o.pending) > 0 && c.fitsWindowLocked(o.pending[0].d.QoS)
 	switch {
 	case mayAcknowledged && (len(o.pendingQoS0) == 0 || o.pending[0].number < o.pendingQoS0[0].number):
 		return &o.pending
