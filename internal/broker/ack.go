@@ -247,6 +247,7 @@ func closingCode(code mqtt.ReasonCode) mqtt.ReasonCode {
 
 // sendAck sends an acknowledgement, with a reason if the client wants to know.
 func (c *conn) sendAck(typ mqtt.Type, id uint16, code mqtt.ReasonCode, msg string) {
+	c.replays.Load().answered()
 	if code == mqtt.Success && c.clientMax >= 4 { // which is how long it is
 		c.out.mu.Lock()
 		defer c.out.mu.Unlock()

@@ -37,6 +37,8 @@ type conn struct {
 	wg     sync.WaitGroup // flusher, pump and their like
 	over   chan struct{}  // closed when nothing of it is left
 
+	replays atomic.Pointer[replays] // nil: it shows no sign of being a bridge
+
 	watch    atomic.Pointer[watched] // who looks at it; nil: nobody
 	ending   atomic.Bool             // out.end is set
 	accepted bool                    // CONNACK with success was sent; guarded by out.mu
@@ -236,6 +238,10 @@ func (c *conn) serveOne(h mqtt.Header, body []byte) error {
 
 // handle serves one packet.
 func (c *conn) handle(h mqtt.Header, body []byte) error {
+	if r := c.replays.Load(); r != nil {
+		r.heard()
+		defer r.answered()
+	}
 	switch h.Type {
 	case mqtt.PUBLISH:
 		err := c.publish(h, body)

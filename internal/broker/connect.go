@@ -16,6 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/deflate"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/mqtt/replay"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -283,6 +284,7 @@ func (b *Broker) maxSessionExpiry(limits *quota.Limits) time.Duration {
 // begin claims the session and tells the client.
 func (c *conn) begin(p *mqtt.Connect, assigned bool) error {
 	limits := c.grant.Load().SessionLimits(*c.limits.Load())
+	c.watchReplays(p)
 	c.out.hold = 1 // CONNACK comes first [MQTT-3.2.0-1]
 	claimed, err := c.claim(engine.Claim{
 		ID: c.id, UID: c.grant.Load().Ref().UID, Clean: p.CleanStart, Expiry: c.expiry, Will: c.will, Sink: c, MayWait: c.block,
@@ -323,6 +325,7 @@ func (c *conn) begin(p *mqtt.Connect, assigned bool) error {
 	if c.keepAlive > 0 {
 		c.alive = time.AfterFunc(c.keepAlive+c.keepAlive/2, c.keepAliveExpired)
 	}
+	c.replays.Load().answered()
 	ack := &mqtt.Connack{SessionPresent: claimed.Present}
 	if c.version >= mqtt.V5 {
 		ack.Properties = c.capabilities(p, assigned)
@@ -403,6 +406,9 @@ func (c *conn) capabilities(p *mqtt.Connect, assigned bool) mqtt.Properties {
 	if _, asked := p.Properties.User(deflate.Property); asked {
 		c.unpacker = new(deflate.Unpacker)
 		q.UserProperties = append(q.UserProperties, mqtt.UserProperty{Key: deflate.Property})
+	}
+	if _, asked := p.Properties.User(replay.Property); asked {
+		q.UserProperties = append(q.UserProperties, mqtt.UserProperty{Key: replay.Property})
 	}
 	if p.Properties.RequestResponseInfo.Or(false) {
 		if info, ok := c.responseInfo(grant); ok {

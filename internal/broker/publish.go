@@ -251,7 +251,8 @@ func (c *conn) accept(p *mqtt.Publish) (r *reply, again bool, err error) {
 		}
 		q.note(p.PacketID, receiptPending)
 	}
-	if q.quota++; c.version >= mqtt.V5 && q.quota > c.quota {
+	// After an outage Mosquitto sends its whole backlog at once, also through KeepMQ's own bridge. The wait above slows it down.
+	if q.quota++; c.version >= mqtt.V5 && q.quota > c.quota && c.replays.Load() == nil {
 		return nil, false, protocolError(mqtt.ReceiveMaximumExceeded, "publish: more unacknowledged messages than the Receive Maximum allows [MQTT-3.3.4-7]")
 	}
 	return c.expectLocked(replyTo[p.QoS], p.PacketID, len(p.Payload)), false, nil
@@ -299,6 +300,7 @@ func (c *conn) message(grant *auth.Grant, p *mqtt.Publish, size int) (handed fun
 		grant = now
 		c.compose(&n, p)
 	}
+	c.markReplay(p)
 	if n.schema != nil {
 		c.block()
 		if err := c.b.validate(n.schema, &c.work.message, c.name, string(p.Topic)); err != nil {
@@ -351,7 +353,9 @@ func (c *conn) resolve(grant *auth.Grant, limits *quota.Limits, name []byte) nam
 	if n.name, n.err = publishName(grant, limits, s); n.err == nil {
 		n.guarded = grant.Guarded(n.name)
 		n.answer = grant.Asks(n.name)
-		c.tellPublished(n.name)
+		if c.replays.Load() == nil { // otherwise markReplay does
+			c.tellPublished(n.name)
+		}
 	} else {
 		n.registers = c.b.mayRegister(grant, n.name, n.err)
 	}

@@ -107,6 +107,7 @@ func (c *conn) subscribe(body []byte) error {
 	c.out.mu.Unlock()
 	ack := &mqtt.Suback{PacketID: p.PacketID, Codes: make([]mqtt.ReasonCode, len(p.Subscriptions))}
 	jobs, err := c.subscribeAll(p, ack)
+	c.replays.Load().noteRequest(p.PacketID)
 	if err != nil {
 		return err // the connection ends: nobody waits for the hold
 	}
@@ -205,6 +206,9 @@ func (c *conn) subscribeAll(p *mqtt.Subscribe, ack *mqtt.Suback) ([]retainedJob,
 	for i := range p.Subscriptions {
 		if c.bridge { // it counts on both: an echo would go round for ever
 			p.Subscriptions[i].NoLocal, p.Subscriptions[i].RetainAsPublished = true, true
+		}
+		if p.Subscriptions[i].NoLocal && p.Subscriptions[i].RetainAsPublished {
+			c.noteBridged(p.Subscriptions[i].Filter)
 		}
 		s, err := subscription(grant, limits, &p.Subscriptions[i], p.SubscriptionID)
 		k := keyOf(&s)
@@ -377,8 +381,10 @@ func (c *conn) unsubscribe(body []byte) error {
 			ack.Codes[i] = mqtt.UnspecifiedError
 		case !existed:
 			ack.Codes[i] = mqtt.NoSubscriptionExisted
+			c.noteBridged(s)
 		}
 	}
+	c.replays.Load().noteRequest(p.PacketID)
 	c.send(ack)
 	return nil
 }
@@ -505,7 +511,7 @@ func (c *conn) sendOneRetained(m *engine.Message, job *retainedJob) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	blocked := func() bool {
-		return !c.hasRoomLocked() || len(o.pendingQoS0) > 0 || d.QoS > 0 && (o.inflight.len() >= c.window || len(o.pending) > 0)
+		return !c.hasRoomLocked() || len(o.pendingQoS0) > 0 || d.QoS > 0 && (!c.fitsWindowLocked(d.QoS) || len(o.pending) > 0)
 	}
 	if o.end == nil && blocked() && !c.pausedLocked() {
 		t := time.AfterFunc(c.b.cfg.WriteTimeout, func() {

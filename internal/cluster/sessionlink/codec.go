@@ -93,9 +93,10 @@ const (
 	flagReleased = 64
 	flagReceived = 128 // the entry has its message's time; in a read request, the node understands that
 
-	flagNeverRefused = 32 // of a message; earlier releases ignore it
-	flagPaced        = 64 // likewise
-	flagStaleID      = 8  // of an entry; likewise
+	flagNeverRefused = 32  // of a message; earlier releases ignore it
+	flagPaced        = 64  // likewise
+	flagReplayed     = 128 // likewise
+	flagStaleID      = 8   // of an entry; likewise
 )
 
 func flag(set bool, bit byte) byte {
@@ -109,7 +110,7 @@ func flag(set bool, bit byte) byte {
 func appendMessage(dst []byte, m *engine.Message, known auth.Principal) []byte {
 	named := m.From != known || m.Org != known.Org
 	dst = append(dst, m.QoS&flagsQoS|flag(m.Retain, flagRetain)|flag(!m.Expires.IsZero(), flagExpires)|flag(named, flagSender)|
-		flag(m.NeverRefused, flagNeverRefused)|flag(m.Paced, flagPaced))
+		flag(m.NeverRefused, flagNeverRefused)|flag(m.Paced, flagPaced)|flag(m.Replayed, flagReplayed))
 	if !m.Expires.IsZero() {
 		dst = binary.AppendUvarint(dst, uint64(m.Expires.Unix()))
 		dst = binary.AppendUvarint(dst, uint64(m.Expires.Nanosecond()))
@@ -131,6 +132,7 @@ func (d *decoder) message(m *engine.Message, known auth.Principal) {
 	m.QoS, m.Retain, m.Expires = flags&flagsQoS, flags&flagRetain != 0, time.Time{}
 	m.NeverRefused = flags&flagNeverRefused != 0
 	m.Paced = flags&flagPaced != 0
+	m.Replayed = flags&flagReplayed != 0
 	if flags&flagExpires != 0 {
 		m.Expires = time.Unix(int64(d.number()), int64(d.number()))
 	}

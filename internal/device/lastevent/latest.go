@@ -124,7 +124,7 @@ func (f *feed) deliver(m *engine.Message) {
 	topics := f.topics.Load()
 	match, ok := topics.Event(m.Topic)
 	// PostgreSQL has no key of any length, and one event that cannot be written would hold up all others.
-	if !ok || len(match.EventName())+len(match.Format) > maxName {
+	if !ok || m.Replayed || len(match.EventName())+len(match.Format) > maxName {
 		return
 	}
 	n, e := name{match.Type, match.Device, match.EventName()}, arrived{format: match.Format, payload: m.Payload, at: f.now()}

@@ -48,7 +48,7 @@ type feed struct {
 // parse returns the event that a message is.
 func (f *feed) parse(m *engine.Message) (arrived, bool) {
 	match, ok := f.topics.Event(m.Topic)
-	if !ok {
+	if !ok || m.Replayed {
 		return arrived{}, false
 	}
 	decoded, err := f.topics.DecodeMatch(match, m.Payload, m.Retain)

@@ -119,6 +119,8 @@ func (s *stage) factsOf(text string) topicFacts {
 
 var notReceived = delivery.Outcome{Verdict: delivery.Filter, Reason: "the route's owner may not receive this topic"}
 
+var onlyReplayed = delivery.Outcome{Verdict: delivery.Filter, Reason: "a bridge has only sent this retained message again"}
+
 // decide is a delivery.Stage.
 func (s *stage) decide(in *delivery.Input) delivery.Outcome {
 	m := in.Message()
@@ -132,6 +134,9 @@ func (s *stage) decide(in *delivery.Input) delivery.Outcome {
 		}
 		m.Type, m.Device = facts.match.Type, facts.match.Device
 		m.Payload = s.rights.payload(in.From, facts.name, m.Payload)
+	}
+	if in.Replayed && (s.plan.needsReadings() || s.plan.topic != nil) {
+		return onlyReplayed // republished, it would count as a new reading
 	}
 	decoded, isDecoded := s.decode(in, facts) // before the condition, because a decoder learns from every message
 	document, undecodable := s.documentOf(in, m.Payload, facts)

@@ -48,6 +48,9 @@ func newFeed() *feed { return &feed{Signals: engine.NewSignals(), pending: map[s
 
 // Deliver implements engine.Sink.
 func (f *feed) Deliver(m *engine.Message, _ engine.Delivery) {
+	if m.Replayed {
+		return
+	}
 	s := sample{at: time.Now(), from: m.From, retain: m.Retain}
 	switch {
 	case len(m.Payload) > maxPayload:

@@ -83,6 +83,8 @@ type Message struct {
 	// Paced says that its publisher is not held up by the acknowledgement. Unless a client's
 	// session queues the message, it may then wait for PacedDelay, to share a sync with others.
 	Paced bool `cbor:",omitempty"`
+	// Replayed says that a bridge has only sent the topic's retained message again. It is no new reading.
+	Replayed bool `cbor:",omitempty"`
 	// Received is when the engine took the message, in Unix milliseconds. It is set only
 	// on retained and queued messages and those for a part of the server, which may be read much later.
 	// A message that an earlier release has queued may lack it.

@@ -67,7 +67,7 @@ func (b *batch) follows(e engine.Entry) bool { return e.Sent && uint64(e.Offset)
 // parse adds the readings in a message. The broker has checked that its
 // publisher may use the topic.
 func (in *intake) parse(ctx context.Context, b *batch, m *engine.Message) error {
-	if m == nil {
+	if m == nil || m.Replayed {
 		return nil
 	}
 	events, mapped, err := in.readMapped(ctx, m)

@@ -99,6 +99,7 @@ type Input struct {
 	Retain     bool                   `json:"retain,omitempty"`
 	From       auth.Principal         `json:"from"`
 	Properties destination.Properties `json:"properties"`
+	Replayed   bool                   `json:"replayed,omitempty"` // as in engine.Message
 	// SetAside says that it has not failed, and came to the list only because the job stopped during its write.
 	SetAside bool `json:"set_aside,omitempty"`
 
@@ -115,7 +116,7 @@ type Input struct {
 func InputOf(m *engine.Message) Input {
 	in := Input{
 		Time: time.UnixMilli(m.Received).UTC(), Expires: m.Expires, Topic: m.Topic.String(),
-		Payload: m.Payload, QoS: m.QoS, Retain: m.Retain, From: m.From,
+		Payload: m.Payload, QoS: m.QoS, Retain: m.Retain, Replayed: m.Replayed, From: m.From,
 	}
 	if len(m.Properties) > 0 {
 		p := m.Properties.WithoutReceived().Properties()

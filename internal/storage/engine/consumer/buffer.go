@@ -38,7 +38,7 @@ func (b *buffer) add(m *engine.Message) (first bool) {
 	}
 	b.messages = append(b.messages, engine.Message{
 		Topic: m.Topic, Payload: bytes.Clone(m.Payload), From: m.From, Received: received, Sequence: m.Sequence,
-		Properties: m.Properties.Clone(), Retain: m.Retain, Expires: m.Expires,
+		Properties: m.Properties.Clone(), Retain: m.Retain, Replayed: m.Replayed, Expires: m.Expires,
 	})
 	b.bytes += sizeOf(m)
 	first = b.latest == 0

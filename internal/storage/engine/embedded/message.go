@@ -42,11 +42,13 @@ const (
 	messageQoS      = 3
 	messageRetain   = 4
 	messageReceived = 8
+	messageReplayed = 16 // earlier releases ignore it
 )
 
 // appendMessage writes what is sealed of a message.
 func appendMessage(dst []byte, m *engine.Message) []byte {
-	dst = append(dst, recordVersion, m.QoS&messageQoS|flag(m.Retain, messageRetain)|flag(m.Received != 0, messageReceived))
+	dst = append(dst, recordVersion, m.QoS&messageQoS|flag(m.Retain, messageRetain)|flag(m.Received != 0, messageReceived)|
+		flag(m.Replayed, messageReplayed))
 	if m.Received != 0 {
 		dst = binary.AppendUvarint(dst, uint64(m.Received))
 	}
@@ -62,7 +64,7 @@ func parseMessage(org auth.OrgID, b []byte) (*engine.Message, error) {
 	r := reader{b: b}
 	r.version()
 	f := r.byte()
-	m := &engine.Message{Org: org, QoS: f & messageQoS, Retain: f&messageRetain != 0}
+	m := &engine.Message{Org: org, QoS: f & messageQoS, Retain: f&messageRetain != 0, Replayed: f&messageReplayed != 0}
 	if f&messageReceived != 0 {
 		m.Received = r.int64()
 	}

@@ -255,11 +255,11 @@ func testContent(t *testing.T, s Store) {
 		UserProperties: []mqtt.UserProperty{{Key: "k", Value: "1"}, {Key: "k", Value: "2"}},
 	}).Carried()
 	at := time.Now().Add(time.Hour).Truncate(time.Millisecond)
-	m := message(t, "a", "x/y", "payload", 2, retain, expires(at), func(m *engine.Message) { m.Properties = props })
+	m := message(t, "a", "x/y", "payload", 2, retain, expires(at), func(m *engine.Message) { m.Properties, m.Replayed = props, true })
 	same := func(where string, got *engine.Message) {
 		t.Helper()
 		if got.Org != m.Org || got.Topic != m.Topic || string(got.Payload) != "payload" || !slices.Equal(got.Properties, props) ||
-			got.QoS != 2 || !got.Retain || got.From != m.From || !got.Expires.Equal(at) {
+			got.QoS != 2 || !got.Retain || !got.Replayed || got.From != m.From || !got.Expires.Equal(at) {
 			t.Errorf("%s: %+v, want %+v", where, got, m)
 		}
 	}

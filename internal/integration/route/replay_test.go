@@ -1,0 +1,28 @@
+package route
+
+import (
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/integration/route/delivery"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+// A bridge's replay is forwarded as a message, but not where it would become a reading.
+func TestReplayedMessage(t *testing.T) {
+	f := start(t)
+	rights, err := f.rightsOf(t.Context(), f.owner, ours)
+	f.must(err)
+	name, err := topic.ParseName(meter1)
+	f.must(err)
+	for to, want := range map[string]delivery.Verdict{"topic:copy": delivery.Filter, "https://example.com/hook": delivery.Deliver} {
+		p, err := newPlan(Spec{From: "site/#", To: to})
+		f.must(err)
+		st := &stage{org: ours, id: "test", plan: p}
+		f.must(f.prepare(t.Context(), st, rights))
+		in := delivery.InputOf(&engine.Message{Topic: name, Payload: []byte("1"), Retain: true, Replayed: true})
+		if got := st.decide(&in); got.Verdict != want {
+			t.Errorf("to %s: %v (%s), want %v", to, got.Verdict, got.Reason, want)
+		}
+	}
+}
