@@ -39,6 +39,7 @@ func (c BridgeChange) applyTo(before Bridge) (Bridge, error) {
 	if b.Client == "" {
 		b.Client = newBridgeClient()
 	}
+	b.BridgeBit = before.BridgeBit || before.MQTTVersion != BridgeMQTT311 || b.Client != before.Client
 	if c.Password != nil {
 		b.Password = secret.New(*c.Password)
 	}

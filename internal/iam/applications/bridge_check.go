@@ -53,8 +53,7 @@ func (b Bridge) check() error {
 	return bad.Err()
 }
 
-// checkVersion refuses routes that would bring a bridge's own messages back. MQTT 3.1.1 can neither
-// ask the other broker to hold them back, nor mark them.
+// checkVersion refuses an unknown version, and routes that would bring a bridge's own messages back.
 func (b Bridge) checkVersion() error {
 	if b.MQTTVersion == "" || b.MQTTVersion == "5" {
 		return nil
@@ -62,15 +61,23 @@ func (b Bridge) checkVersion() error {
 	if b.MQTTVersion != BridgeMQTT311 {
 		return errs.E(errs.Invalid, `mqtt_version must be "5" or "3.1.1"`)
 	}
-	for i, out := range b.Routes {
-		for j, in := range b.Routes {
+	if b.GoesBothWays() && !b.BridgeBit {
+		return errs.E(errs.Invalid, "routes: in the bridge's present session with MQTT 3.1.1, its own messages would come back; "+
+			"give it another client id, or use different topics for in and out")
+	}
+	return nil
+}
+
+// GoesBothWays reports whether the bridge both sends and receives some topic of the other broker.
+func (b Bridge) GoesBothWays() bool {
+	for _, out := range b.Routes {
+		for _, in := range b.Routes {
 			if out.Direction != BridgeIn && in.Direction != BridgeOut && out.overlapsThere(in) {
-				return errs.E(errs.Invalid, "route %d: with MQTT 3.1.1, its messages would come back by route %d; "+
-					"use different topics for in and out, or MQTT 5", i+1, j+1)
+				return true
 			}
 		}
 	}
-	return nil
+	return false
 }
 
 // overlapsThere reports whether two well-formed routes have a topic in common at the other broker.

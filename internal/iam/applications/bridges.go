@@ -50,6 +50,10 @@ type BridgeSettings struct {
 
 	MQTTVersion string `json:"mqtt_version,omitempty"` // spoken there: BridgeMQTT311, or else MQTT 5
 
+	// BridgeBit says that every subscription of the session there was made with MQTT 5 or the bridge bit. It is false for
+	// sessions of earlier releases with MQTT 3.1.1, whose options Mosquitto keeps when the bridge subscribes again.
+	BridgeBit bool `json:"bridge_bit,omitempty"`
+
 	// ReplaceBridge sets these two.
 	Revision int           `json:"revision,omitempty"` // counts the changes
 	Removed  []BridgeRoute `json:"removed,omitempty"`  // earlier routes, whose subscriptions the two sessions may still have
@@ -129,6 +133,7 @@ func (r *Service) CreateBridge(ctx context.Context, a iam.Actor, b Bridge) (Brid
 	if err == nil {
 		err = a.MayStandBehind()
 	}
+	b.BridgeBit = true
 	if err == nil {
 		err = b.check()
 	}

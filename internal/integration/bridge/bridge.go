@@ -7,6 +7,7 @@
 // that no acknowledged message with QoS 1 or 2 is lost when either side or this
 // process is killed, that one with QoS 2 is not doubled either, and that what has left
 // an organisation over a bridge does not come back over one. That last promise needs MQTT 5.
+// After an outage it also makes up for the retained messages that no session has kept; see catchup.go.
 //
 // It does not decide who may have a bridge, nor where one may connect to.
 package bridge
@@ -47,6 +48,8 @@ type Config struct {
 	// Retained reads an organisation's retained messages, and Warn tells it that a bridge has not brought them all.
 	Retained func(context.Context, auth.OrgID, topic.Filter) iter.Seq2[*engine.Message, error]
 	Warn     func(ctx context.Context, b applications.Bridge, summary string) error
+	// Stats counts what waits here for a bridge.
+	Stats func(context.Context, auth.Principal) (engine.Stats, error)
 	// Down tells an organisation that a bridge has not been connected for DownAfter, and Up that this is over.
 	Down func(ctx context.Context, b applications.Bridge, summary string) error
 	Up   func(ctx context.Context, b applications.Bridge) error

@@ -3,6 +3,8 @@ package bridge
 import (
 	"context"
 	"errors"
+	"sync"
+	"sync/atomic"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
@@ -14,12 +16,23 @@ import (
 type flow struct {
 	plan
 	from, to *client.Client
-	side     string        // of to, for who reads of a refusal
-	free     chan struct{} // closed when the bridge's own SUBSCRIBE uses no packet identifier of to any more
+	side     string // of to, for who reads of a refusal
 	count    func(*State)
 	state    *status
 	tracker  *tracker
 	end      context.CancelCauseFunc // of both connections
+
+	// subscribing is held while the bridge's own SUBSCRIBE uses a packet identifier of to.
+	subscribing sync.Mutex
+	// turn is held while a packet is passed on, and while the bridge publishes on to by itself.
+	turn sync.Mutex
+
+	taken   atomic.Int64 // packets of the sender
+	settled atomic.Int64 // messages with QoS 1 or 2 that have left the sender's queue
+
+	burst        atomic.Pointer[expectedBurst] // nil: no replay is about to begin
+	flags        *flagRestorer                 // nil: the sender keeps the retain flag
+	skipsReplays bool                          // the retain flag means a replay, which the receiver could not recognise
 }
 
 // run ends with a connection or ctx.
@@ -29,7 +42,11 @@ func (f *flow) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := f.take(ctx, m); err != nil {
+		f.taken.Add(1)
+		f.turn.Lock()
+		err = f.take(ctx, m)
+		f.turn.Unlock()
+		if err != nil {
 			return at(f.side, err)
 		}
 	}
@@ -40,7 +57,7 @@ func (f *flow) run(ctx context.Context) error {
 func (f *flow) take(ctx context.Context, m client.Message) error {
 	id, qos := m.PacketID(), m.QoS
 	if m.Released {
-		return f.send(ctx, func() error {
+		return f.send(func() error {
 			return f.to.Release(ctx, id, func(client.Ack) { f.answer(mqtt.PUBCOMP, id) })
 		})
 	}
@@ -52,10 +69,12 @@ func (f *flow) take(ctx context.Context, m client.Message) error {
 	if outcome == foreign {
 		f.state.change(func(s *State) { s.Lost, s.Refusal = s.Lost+1, "no route of the bridge covers its topic" })
 	}
-	if outcome != passes {
+	if outcome != passes || m.Retain && f.skipsReplays {
 		f.done(qos, id)
 		return nil
 	}
+	f.flags.restore(&m)
+	f.announceBurst(&m)
 	if m.Retain && !f.leaves {
 		if err := f.tracker.noteIncoming(ctx, m.Topic); err != nil {
 			return err
@@ -72,7 +91,7 @@ func (f *flow) take(ctx context.Context, m client.Message) error {
 			f.done(qos, id)
 		}
 	} else {
-		err = f.send(ctx, func() error {
+		err = f.send(func() error {
 			return f.to.Post(ctx, id, m.Dup, m, func(a client.Ack) { f.answered(qos, a) })
 		})
 	}
@@ -86,17 +105,14 @@ func (f *flow) take(ctx context.Context, m client.Message) error {
 }
 
 // send sends a packet under the identifier that its sender chose, when that is free.
-func (f *flow) send(ctx context.Context, packet func() error) error {
+func (f *flow) send(packet func() error) error {
 	err := packet()
 	if no := new(client.Refusal); err == nil || errors.As(err, &no) || errs.CodeOf(err) != errs.Conflict {
 		return err
 	}
-	select {
-	case <-f.free:
-		return packet()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	f.subscribing.Lock()
+	defer f.subscribing.Unlock()
+	return packet()
 }
 
 // answered takes the receiver's PUBACK or PUBREC for a message that was sent to the
@@ -126,7 +142,12 @@ func (f *flow) done(qos byte, id uint16) {
 }
 
 // answer needs no error: without a connection the sender sends again.
-func (f *flow) answer(t mqtt.Type, id uint16) { _ = f.from.Answer(t, id, mqtt.Success) }
+func (f *flow) answer(t mqtt.Type, id uint16) {
+	if t != mqtt.PUBREC {
+		f.settled.Add(1)
+	}
+	_ = f.from.Answer(t, id, mqtt.Success)
+}
 
 // hopeless reports whether a receiver that answers so will never take this message.
 func hopeless(c mqtt.ReasonCode) bool {

@@ -19,6 +19,11 @@ type link struct {
 	out, in   flow
 	end       context.CancelCauseFunc
 	parts     sync.WaitGroup
+
+	began     time.Time
+	roundTrip time.Duration // to the other broker, roughly
+	// replays says that subscribing there brings retained messages, and subscribesLast that catchUp does so, not open.
+	replays, subscribesLast bool
 }
 
 // open has messages pass in both directions. A flow runs before the side that it takes
@@ -45,15 +50,26 @@ func (l *link) open(ctx context.Context) error {
 	}
 	// One after the other: a flow that has to wait for the identifier of one SUBSCRIBE
 	// does not keep the answer to the other from being read.
-	if err := subscribe(ctx, l.near, l.out.plan); err != nil {
+	l.in.subscribing.Lock()
+	err := subscribe(ctx, l.near, l.out.plan)
+	l.in.subscribing.Unlock()
+	if err != nil {
 		return at(here, err)
 	}
-	close(l.in.free)
-	if err := subscribe(ctx, l.far, l.in.plan); err != nil {
-		return at(there, err)
+	if l.subscribesLast {
+		return nil
 	}
-	close(l.out.free)
-	return nil
+	return l.subscribeThere(ctx)
+}
+
+// subscribeThere subscribes to the incoming routes.
+func (l *link) subscribeThere(ctx context.Context) error {
+	l.out.subscribing.Lock()
+	defer l.out.subscribing.Unlock()
+	if l.replays {
+		l.in.expectBurst(l.roundTrip)
+	}
+	return at(there, subscribe(ctx, l.far, l.in.plan))
 }
 
 // wait returns when neither connection is open any more. One never outlives the other:

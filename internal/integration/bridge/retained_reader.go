@@ -25,7 +25,10 @@ const (
 	listAttempts = 4
 )
 
-// A retainedReader reads the other broker's retained messages. It has a connection of its own, so that the
+var errOneSession = errs.E(errs.Conflict,
+	"it allows this user one session, and a comparison needs a second; in Mosquitto, turn off use_username_as_clientid")
+
+// A retainedReader reads a broker's retained messages. It has a connection of its own, so that the
 // bridge's subscriptions keep their QoS meanwhile.
 type retainedReader struct{ conn *client.Client }
 
@@ -48,8 +51,7 @@ func (r *run) openReader(ctx context.Context, maxPacket uint32) (retainedReader,
 	}
 	if conn.Server().SessionPresent {
 		conn.Abort()
-		return retainedReader{}, errs.E(errs.Conflict,
-			"it allows this user one session, and a comparison needs a second; in Mosquitto, turn off use_username_as_clientid")
+		return retainedReader{}, errOneSession
 	}
 	return retainedReader{conn}, nil
 }

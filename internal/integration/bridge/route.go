@@ -25,6 +25,11 @@ type route struct {
 	qos      byte
 }
 
+// target returns the filter of the topics that the route leads to.
+func (r route) target() (topic.Filter, error) {
+	return topic.ParseFilter(r.to + strings.TrimPrefix(r.filter.String(), r.from))
+}
+
 // A plan is what passes in one direction.
 type plan struct {
 	routes []route

@@ -18,6 +18,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/applications"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
+	"github.com/keepmq/keepmq/internal/mqtt/replay"
 )
 
 const (
@@ -28,6 +29,9 @@ const (
 	window311 = 20
 	// window is how many messages are under way in one direction at most.
 	window = 64
+
+	// dialRoundTrips are those of TCP, TLS and CONNECT.
+	dialRoundTrips = 3
 
 	minPause = time.Second
 	maxPause = time.Minute
@@ -55,10 +59,18 @@ type run struct {
 	tracker    *tracker
 	syncWanted background.Signal
 	newSession bool // the session at the other broker has had no sync yet
+
+	catchUpWanted background.Signal
+	farLost       bool  // the other broker has lost its session, and has not been sent all retained messages since
+	overflowed    bool  // likewise, the bridge's queue here has dropped messages
+	dropped       int64 // how many, in all
+	knowsBit      bool  // it has accepted the bridge bit
+	freshSession  bool  // this run has seen its session begin
 }
 
 func newRun(c Config, b applications.Bridge) *run {
 	r := &run{cfg: c, b: b, done: make(chan struct{}), retry: background.NewSignal(), most: window, tracker: newTracker(), syncWanted: background.NewSignal()}
+	r.catchUpWanted = background.NewSignal()
 	if b.MQTTVersion == applications.BridgeMQTT311 {
 		r.most = window311
 	}
@@ -78,6 +90,7 @@ func (r *run) takeOver(old *run) {
 		return x.Direction != applications.BridgeOut && !slices.Contains(old.b.Routes, x)
 	})
 	r.newSession = old.newSession || interrupted || bringsMore
+	r.farLost, r.overflowed, r.dropped = old.farLost, old.overflowed, old.dropped
 }
 
 // poke has the bridge try again soon if it waits.
@@ -150,12 +163,14 @@ func (r *run) connected(ctx context.Context) error {
 		return at(here, err)
 	}
 	defer near.Abort()
-	far, err := r.far(ctx, near.Server())
+	began := time.Now()
+	far, keepsFlags, err := r.far(ctx, near)
 	if err != nil {
 		return errors.Join(at(there, err), at(here, keep(ctx, near, out)))
 	}
 	defer far.Abort()
 	r.newSession = r.newSession || !far.Server().SessionPresent
+	r.farLost = r.farLost || !far.Server().SessionPresent && near.Server().SessionPresent
 	if most := far.Server().ReceiveMaximum; most < r.most {
 		r.most = most
 		_, _ = near.Close(ctx), far.Close(ctx) // nothing has passed
@@ -164,21 +179,47 @@ func (r *run) connected(ctx context.Context) error {
 	both, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	l := &link{near: near, far: far, end: end,
-		out: flow{plan: out, from: near, to: far, side: there, free: make(chan struct{}), state: &r.state, end: end, count: func(s *State) { s.Out++ }},
-		in:  flow{plan: in, from: far, to: near, side: here, free: make(chan struct{}), state: &r.state, end: end, count: func(s *State) { s.In++ }}}
+		out: flow{plan: out, from: near, to: far, side: there, state: &r.state, end: end, count: func(s *State) { s.Out++ }},
+		in:  flow{plan: in, from: far, to: near, side: here, state: &r.state, end: end, count: func(s *State) { s.In++ }}}
 	l.in.tracker, l.out.tracker = r.tracker, r.tracker
+	l.began, l.roundTrip = began, time.Since(began)/dialRoundTrips
+	if err := r.prepare(both, l, keepsFlags); err != nil {
+		return at(here, err)
+	}
 	if err := l.open(both); err == nil {
-		if r.newSession && len(in.routes) > 0 && retains(near) && far.Version() == mqtt.V5 {
+		syncs := len(in.routes) > 0 && retains(near) && far.Version() == mqtt.V5
+		compares := syncs && !r.newSession
+		if syncs && r.newSession {
 			r.requestSync() // a broker drops the retained messages that exceed a new subscriber's queue
 		}
 		r.newSession = false
 		r.state.now(Connected)
 		r.cfg.Log.Info("bridge: connected", "org", string(r.b.Org), "bridge", r.b.Name)
+		l.parts.Go(func() {
+			if err := r.catchUp(both, l, compares); err != nil {
+				end(err)
+			}
+		})
 	} else {
 		end(err)
 	}
 	l.wait(both)
 	return context.Cause(both)
+}
+
+// prepare sets how a link treats the other broker's retained messages. keepsFlags is as far has returned it.
+func (r *run) prepare(ctx context.Context, l *link, keepsFlags bool) (err error) {
+	old := l.far.Version() < mqtt.V5
+	l.replays = old || r.newSession
+	l.subscribesLast = old && !r.newSession && r.b.GoesBothWays()
+	switch {
+	case keepsFlags:
+	case retains(l.near):
+		l.in.flags, err = r.newFlagRestorer(ctx, l.in.plan)
+	default:
+		l.in.skipsReplays = !r.newSession
+	}
+	return err
 }
 
 // keep leaves a session here in which messages wait for the other side.
@@ -213,18 +254,48 @@ func (r *run) nearConfig() client.Config {
 }
 
 // far connects to the other broker, which sends no more messages ahead, and no larger
-// ones, than this server takes.
-func (r *run) far(ctx context.Context, takes client.Server) (*client.Client, error) {
+// ones, than this server takes. It reports whether live messages will have their retain flag.
+func (r *run) far(ctx context.Context, near *client.Client) (conn *client.Client, keepsFlags bool, err error) {
 	c, err := r.farConfig(ctx)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
+	takes := near.Server()
+	most := min(takes.ReceiveMaximum, window)
 	c.MaxPacketSize = takes.MaximumPacketSize
-	if r.b.MQTTVersion == applications.BridgeMQTT311 {
-		// The other broker cannot be told a size, so a larger message must be read to be counted and skipped.
-		c.Version, c.MaxPacketSize = mqtt.V311, max(c.MaxPacketSize, maxListedPacket)
+	if r.b.MQTTVersion != applications.BridgeMQTT311 {
+		conn, err = dial(ctx, c, most)
+		return conn, true, err
 	}
-	return dial(ctx, c, min(takes.ReceiveMaximum, window))
+	// The other broker cannot be told a size, so a larger message must be read to be counted and skipped.
+	c.Version, c.MaxPacketSize = mqtt.V311, max(c.MaxPacketSize, maxListedPacket)
+	c.Bridge = retains(near) || r.b.GoesBothWays()
+	conn, err = dial(ctx, c, most)
+	if err == nil {
+		r.knowsBit = c.Bridge
+		r.freshSession = r.freshSession || !conn.Server().SessionPresent
+		return conn, c.Bridge && (r.b.BridgeBit || r.freshSession), nil
+	}
+	if !c.Bridge || !r.refusesBit(err) {
+		return nil, false, err
+	}
+	c.Bridge = false
+	conn, err = dial(ctx, c, most)
+	if err == nil && r.b.GoesBothWays() {
+		conn.Abort()
+		return nil, false, errs.E(errs.Invalid, "it does not know the bridge bit of MQTT 3.1.1, so the bridge's own messages would come back; "+
+			"use different topics for in and out, or MQTT 5")
+	}
+	return conn, false, err
+}
+
+// refusesBit reports whether a connection may have failed because of the bridge bit, which is no part of
+// MQTT. Brokers that do not know it refuse the version, or close the connection without an answer.
+func (r *run) refusesBit(err error) bool {
+	if no, refused := errors.AsType[*client.Refusal](err); refused {
+		return no.Code == mqtt.UnsupportedProtocolVersion
+	}
+	return errors.Is(err, client.ErrNoConnack) && !r.knowsBit
 }
 
 // farConfig says how to reach the other broker, and as whom.
@@ -254,6 +325,7 @@ func (r *run) farConfig(ctx context.Context) (client.Config, error) {
 // dial connects in a persistent session.
 func dial(ctx context.Context, c client.Config, most uint16) (*client.Client, error) {
 	c.Relay, c.SessionExpiry, c.ReceiveMaximum, c.Buffer, c.BufferBytes = true, client.Never, most, buffer, bufferBytes
+	c.Properties.UserProperties = []mqtt.UserProperty{{Key: replay.Property}}
 	conn, err := client.Dial(ctx, c)
 	if err == nil && conn.Server().MaximumQoS == 0 {
 		conn.Abort()

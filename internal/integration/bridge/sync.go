@@ -76,9 +76,13 @@ func (r *run) requestSync() {
 // serveSyncs runs the syncs that are requested, until ctx ends. slots is the semaphore of all bridges.
 func (r *run) serveSyncs(ctx context.Context, slots chan struct{}) {
 	copied := 0
+	var catchUps catchUpSyncs
 	for {
+		requested := false
 		select {
 		case <-r.syncWanted:
+			requested = true
+		case <-r.catchUpWanted:
 		case <-ctx.Done():
 			return
 		}
@@ -87,7 +91,12 @@ func (r *run) serveSyncs(ctx context.Context, slots chan struct{}) {
 		case <-ctx.Done():
 			return
 		}
-		result, err := r.syncRetained(ctx)
+		if !requested {
+			catchUps.run(ctx, r)
+			<-slots
+			continue
+		}
+		result, err := r.syncRetained(ctx, time.Time{})
 		<-slots
 		if ctx.Err() != nil {
 			return
@@ -146,8 +155,8 @@ func (r *run) awaitConnected(ctx context.Context) error {
 	}
 }
 
-// syncRetained connects to both sides once more, and runs one sync.
-func (r *run) syncRetained(ctx context.Context) (Comparison, error) {
+// syncRetained connects to both sides once more, and runs one sync. sent is as in a syncer.
+func (r *run) syncRetained(ctx context.Context, sent time.Time) (Comparison, error) {
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	ctx, cancel := context.WithTimeout(ctx, maxSyncTime)
@@ -179,7 +188,7 @@ func (r *run) syncRetained(ctx context.Context) (Comparison, error) {
 		return Comparison{}, at(there, err)
 	}
 	defer far.close(ctx)
-	s := syncer{run: r, in: in, out: out, local: near, remote: far, listed: map[string]*listedMessage{}}
+	s := syncer{run: r, in: in, out: out, local: near, remote: far, sent: sent, listed: map[string]*listedMessage{}}
 	result, err := s.sync(ctx)
 	if err != nil && near.Err() != nil {
 		return result, at(here, near.Err())

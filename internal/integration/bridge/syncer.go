@@ -8,7 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
@@ -53,6 +53,9 @@ type syncer struct {
 	in, out plan
 	local   *client.Client
 	remote  retainedReader
+	// sent, unless it is zero, says that the other broker has got the outgoing messages from before that time.
+	// If it has another message on such a topic, that one is newer.
+	sent time.Time
 
 	listed   map[string]*listedMessage // by local topic
 	listSize int
@@ -154,13 +157,13 @@ func (s *syncer) compare(ctx context.Context) error {
 	}
 	var done []topic.Filter
 	for _, r := range s.in.routes {
-		filter, err := topic.ParseFilter(r.to + strings.TrimPrefix(r.filter.String(), r.from))
+		filter, err := r.target()
 		if err != nil {
 			return err
 		}
 		for m, err := range s.run.cfg.Retained(ctx, s.run.b.Org, filter) {
 			if err != nil {
-				return at(here, errs.Wrap(errs.Unavailable, err, "the retained messages cannot be read; try again"))
+				return at(here, errUnreadable(err))
 			}
 			if !slices.ContainsFunc(done, func(f topic.Filter) bool { return f.Match(m.Topic) }) {
 				s.compareOne(m)
@@ -183,7 +186,8 @@ func (s *syncer) compareOne(m *engine.Message) {
 	newer := bridged && s.changed != nil && s.run.tracker.hasChanged(name)
 	entry.present, entry.stored = true, payloadDigest(m.Payload)
 	entry.same = newer || entry.digest == entry.stored
-	if !entry.same && !bridged {
+	outdated := m.Received < s.sent.UnixMilli() && slices.ContainsFunc(s.out.routes, func(r route) bool { return r.filter.Match(m.Topic) })
+	if !entry.same && !bridged && !outdated {
 		entry.reason = "another client has published a different message here; to replace it, use keepmq retained delete first"
 	}
 }

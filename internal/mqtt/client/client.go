@@ -155,11 +155,14 @@ func handshake(ctx context.Context, raw net.Conn, cfg Config) (*Client, error) {
 	return c, nil
 }
 
+// ErrNoConnack marks the failure of a Dial whose CONNECT was sent and not answered.
+var ErrNoConnack = errors.New("read CONNACK")
+
 // accept reads the CONNACK.
 func (c *Client) accept(r *mqtt.Reader, cfg Config) error {
 	p, err := r.Packet(c.version)
 	if err != nil {
-		return fmt.Errorf("read CONNACK: %w", ended(err))
+		return fmt.Errorf("%w: %w", ErrNoConnack, ended(err))
 	}
 	switch p := p.(type) {
 	case *mqtt.Connack:

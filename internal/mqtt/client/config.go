@@ -27,6 +27,8 @@ type Config struct {
 	Address string       // host:port
 	TLS     *tls.Config  // required unless Plaintext is set; at least TLS 1.2 is used whatever it says
 	Version mqtt.Version // 0: MQTT 5
+	// Bridge sets the bridge bit, before MQTT 5. A broker that knows it sends no echo, and keeps the retain flag.
+	Bridge bool
 
 	// Plaintext connects without TLS. It is only for the edge agent's sources, whose
 	// brokers in plants rarely have any.
@@ -144,7 +146,7 @@ func seconds(d time.Duration) uint32 {
 
 func (c Config) connect() *mqtt.Connect {
 	p := &mqtt.Connect{
-		Version: c.Version, CleanStart: c.CleanStart, KeepAlive: c.keepAlive(), ClientID: c.ClientID, Will: c.Will,
+		Version: c.Version, Bridge: c.Bridge, CleanStart: c.CleanStart, KeepAlive: c.keepAlive(), ClientID: c.ClientID, Will: c.Will,
 		Properties: c.Properties.Clone(),
 	}
 	if c.Username != "" {

@@ -20,7 +20,7 @@ func (n *Node) openBridges() error {
 	}
 	n.bridges = bridge.New(bridge.Config{
 		Applications: n.registry.Applications, Verifier: n.registry.Verifier, Log: n.log, Local: n.front.ownClient,
-		Dial: guard.Dialer(bridgeDial).DialContext, Check: guard.Check, Retained: n.engine.Retained, Warn: n.warnOfBridge,
+		Dial: guard.Dialer(bridgeDial).DialContext, Check: guard.Check, Retained: n.engine.Retained, Stats: n.engine.Stats, Warn: n.warnOfBridge,
 		Down: func(ctx context.Context, b applications.Bridge, summary string) error {
 			return n.alerts.Raise(ctx, bridgeDown(b, summary))
 		},

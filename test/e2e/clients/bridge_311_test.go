@@ -27,6 +27,7 @@ func TestBridgeWithMQTT311(t *testing.T) {
 	}
 	same(t, "too large", o.state(t, "old").State.Lost, 1)
 	log, _ := os.ReadFile(b.path("log"))
+	contains(t, string(log), "New bridge connected")
 	contains(t, string(log), "as site-4 (p2, c0")
 
 	// The backlog is larger than Mosquitto's window, which it cannot announce.
@@ -37,9 +38,6 @@ func TestBridgeWithMQTT311(t *testing.T) {
 		same(t, "backlog", there.line("= "), "up/a|2|0|queued")
 	}
 
-	loop := map[string]any{"name": "loop", "address": fmt.Sprint("127.0.0.1:", b.port), "mqtt_version": "3.1.1",
-		"routes": []any{topics("out", "#", 1, "up/", "a/"), topics("in", "+/b", 1, "", "")}}
-	contains(t, fmt.Sprint(o.api.Do(http.MethodPost, o.path("/bridges"), loop, nil)), "would come back by route 2")
 	contains(t, fmt.Sprint(o.api.Do(http.MethodPost, o.path("/bridges/old/sync"), nil, nil)), "needs MQTT 5")
 	contains(t, keepmq("bridge", "set", "old", "--keep-alive", "30", "--org", o.id), "3.1.1")
 	contains(t, keepmq("org", "dump", "--org", o.id), "mqtt_version: 3.1.1")

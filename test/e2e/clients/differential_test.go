@@ -2,11 +2,9 @@ package clients
 
 import (
 	"crypto/tls"
-	"crypto/x509"
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"testing"
 
@@ -17,6 +15,8 @@ import (
 var (
 	firstSeed = flag.Uint64("differential.seed", 1, "the seed of the first scenario that is compared with Mosquitto")
 	scenarios = flag.Uint64("differential.scenarios", 3, "how many scenarios are compared with Mosquitto")
+
+	bridgeScenarios = flag.Uint64("differential.bridges", 1, "how many scenarios of each kind of bridge are compared with two Mosquittos")
 )
 
 // Ordinary clients do the same against Mosquitto and KeepMQ, both with default settings. Whatever the
@@ -69,13 +69,7 @@ func defaultMosquitto(t *testing.T) target {
 	o.file("conf", fmt.Sprintf("listener %d 127.0.0.1\ncertfile %s\nkeyfile %s\nallow_anonymous true\nuser root\n", o.port, o.path("cert.pem"), o.path("key.pem")))
 	o.start()
 	t.Cleanup(o.kill)
-	authority, err := os.ReadFile(o.path("cert.pem"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	config := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "localhost", MinVersion: tls.VersionTLS12}
-	config.RootCAs.AppendCertsFromPEM(authority)
-	return target{"Mosquitto", fmt.Sprint("127.0.0.1:", o.port), config, func(user string) account { return account{User: user, Password: "any"} }}
+	return target{"Mosquitto", o.address(), o.clientTLS(), func(user string) account { return account{User: user, Password: "any"} }}
 }
 
 func keepMQFor(t *testing.T, o *org) target {

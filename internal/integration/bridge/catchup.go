@@ -1,0 +1,218 @@
+package bridge
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/mqtt/client"
+	"github.com/keepmq/keepmq/internal/mqtt/replay"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+)
+
+// The two sessions keep only messages with QoS 1 and 2 during an outage, and a broker may lose its session
+// altogether. So after each connect the bridge makes up for the retained messages that were missed:
+//
+//  1. It waits until its backlog has left, which may hold older values of the same topics.
+//  2. It sends the local retained messages that the other broker may lack.
+//  3. It fetches the other broker's: with MQTT 5 by a sync, and with 3.1.1 by subscribing again.
+//
+// Mosquitto does the last two at once, so that a topic which goes both ways swaps its old and its new value.
+// Here the other broker has the local change before it is asked.
+
+const (
+	backlogPoll = 100 * time.Millisecond
+	// maxQuietRounds bounds the wait for the end of the incoming backlog, in units of quietTime.
+	maxQuietRounds = 20
+	// maxInterrupted is how many syncs in a row may coincide with the end of the bridge's connection before one is left out.
+	maxInterrupted = 5
+)
+
+// catchUp does those steps for a new link. compares says whether the last one is a sync.
+func (r *run) catchUp(ctx context.Context, l *link, compares bool) error {
+	// A new session here gets the retained messages by subscribing.
+	if len(l.out.routes) > 0 && retains(l.near) && retains(l.far) && l.near.Server().SessionPresent {
+		if err := r.awaitBacklogs(ctx, l); err != nil {
+			return at(here, err)
+		}
+		if err := r.resend(ctx, l); err != nil {
+			return err
+		}
+		r.farLost, r.overflowed = false, false
+	}
+	if compares {
+		r.catchUpWanted.Notify()
+	}
+	if l.subscribesLast {
+		return l.subscribeThere(ctx)
+	}
+	return nil
+}
+
+// awaitBacklogs waits until the messages that were queued here have left. If topics go both ways, it
+// also lets the other broker's changes arrive, so that they are not overwritten with older values.
+func (r *run) awaitBacklogs(ctx context.Context, l *link) error {
+	var target int64
+	for {
+		stats, err := r.cfg.Stats(ctx, r.b.Principal())
+		if err != nil {
+			return err
+		}
+		if stats.Dropped != r.dropped {
+			r.dropped, r.overflowed = stats.Dropped, true
+		}
+		settled := l.out.settled.Load()
+		if target == 0 {
+			target = settled + stats.Queued
+		}
+		if stats.Queued == 0 || settled >= target {
+			break
+		}
+		if !sleep.For(ctx, backlogPoll) {
+			return ctx.Err()
+		}
+	}
+	if !r.b.GoesBothWays() {
+		return nil
+	}
+	for range maxQuietRounds {
+		before := l.in.taken.Load()
+		if !sleep.For(ctx, quietTime+l.roundTrip) || l.in.taken.Load() == before {
+			break
+		}
+	}
+	for r.farLost && r.isComparing() && ctx.Err() == nil {
+		sleep.For(ctx, statusPoll)
+	}
+	return ctx.Err()
+}
+
+func (r *run) isComparing() bool {
+	c := r.state.get().Retained
+	return c != nil && c.Status == Comparing
+}
+
+// isMissed reports whether the other broker may lack a local retained message that leaves with at most qos.
+func (r *run) isMissed(l *link, m *engine.Message, qos byte) bool {
+	if m.From == r.b.Principal() {
+		return r.farLost && m.Received < l.began.UnixMilli() // it came from there, and has not come again
+	}
+	return r.farLost || r.overflowed || min(m.QoS, qos) == 0
+}
+
+// missedTopics lists the local topics whose retained messages are to be sent again, in batches that a reader can fetch.
+func (r *run) missedTopics(ctx context.Context, l *link) (batches [][]string, err error) {
+	size := 0
+	for i, current := range l.out.routes {
+		for m, err := range r.cfg.Retained(ctx, r.b.Org, current.filter) {
+			if err != nil {
+				return nil, errUnreadable(err)
+			}
+			listed := slices.ContainsFunc(l.out.routes[:i], func(x route) bool { return x.filter.Match(m.Topic) })
+			if listed || !r.isMissed(l, m, current.qos) {
+				continue
+			}
+			size += len(m.Payload)
+			if len(batches) == 0 || len(batches[len(batches)-1]) == batchMessages || size > batchBytes {
+				batches, size = append(batches, nil), len(m.Payload)
+			}
+			batches[len(batches)-1] = append(batches[len(batches)-1], m.Topic.String())
+		}
+	}
+	return batches, nil
+}
+
+// resend sends the missed retained messages. It reads them over a second connection to this server, so that the bridge's rights apply.
+func (r *run) resend(ctx context.Context, l *link) error {
+	batches, err := r.missedTopics(ctx, l)
+	if err != nil || len(batches) == 0 {
+		return at(here, err)
+	}
+	c := r.nearConfig()
+	c.ClientID += ".resend"
+	c.CleanStart, c.Relay, c.Buffer, c.BufferBytes = true, true, readerWindow, bufferBytes
+	conn, err := client.Dial(ctx, c)
+	if err != nil {
+		r.cfg.Log.Info("bridge: cannot send its retained messages again", "org", string(r.b.Org), "bridge", r.b.Name, "err", err)
+		return r.cfg.Warn(ctx, r.b, "Its retained messages could not be read after an outage, so some may be old or missing at the other broker.")
+	}
+	defer func() { _ = conn.Close(ctx) }() // it has nothing to lose
+	for _, names := range batches {
+		if err := l.resendBatch(ctx, retainedReader{conn}, names); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// resendBatch sends the present retained messages of some topics. The outgoing flow waits meanwhile, so a later change follows them.
+func (l *link) resendBatch(ctx context.Context, local retainedReader, names []string) error {
+	l.out.turn.Lock()
+	defer l.out.turn.Unlock()
+	found, err := local.fetch(ctx, names)
+	if err != nil {
+		return at(here, err)
+	}
+	results := make(chan error, len(found))
+	sent := 0
+	for _, m := range found {
+		if l.out.pass(&m) != passes {
+			continue
+		}
+		m.QoS = min(m.QoS, 1) // no session would finish an exchange with QoS 2
+		markReplay(&m, l.far, replay.One)
+		if err := l.far.PublishAsync(ctx, m, func(err error) { results <- err }); err != nil {
+			results <- err
+		}
+		sent++
+	}
+	for range sent {
+		select {
+		case err = <-results:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		no, refused := errors.AsType[*client.Refusal](err)
+		switch {
+		case err == nil:
+			l.out.state.change(l.out.count)
+		case refused && no.Packet != mqtt.DISCONNECT:
+			l.out.lose(no)
+		default:
+			return at(there, err)
+		}
+	}
+	return nil
+}
+
+// A catchUpSyncs runs the syncs that follow a reconnect. They raise no alert, and leave the last comparison as it is.
+// A broker may end the bridge's connection in favour of the sync's, which must not go on for ever.
+type catchUpSyncs struct {
+	oneSession  bool // the other broker gives both connections the same session
+	interrupted int
+}
+
+func (c *catchUpSyncs) run(ctx context.Context, r *run) {
+	if c.oneSession || c.interrupted >= maxInterrupted {
+		c.interrupted = 0
+		return
+	}
+	before := r.state.get().Failed
+	_, err := r.syncRetained(ctx, time.Now())
+	if err != nil && ctx.Err() == nil {
+		r.cfg.Log.Info("bridge: cannot compare retained messages after a reconnect", "org", string(r.b.Org), "bridge", r.b.Name, "err", err)
+	}
+	c.oneSession = errors.Is(err, errOneSession)
+	c.interrupted++
+	if r.state.get().Failed.Equal(before) {
+		c.interrupted = 0
+	}
+}
+
+func errUnreadable(err error) error {
+	return errs.Wrap(errs.Unavailable, err, "the retained messages cannot be read; try again")
+}
