@@ -60,12 +60,13 @@ type bridgedPair struct {
 	link  func() // lets the bridge connect for the first time
 }
 
-// mosquittoPair returns two Mosquittos.
+// mosquittoPair returns two Mosquittos. Their windows are wide, or each would drop a part of what the other sends with QoS 2.
 func mosquittoPair(t *testing.T, kind bridgeKind, routes []bridgedRoute) *bridgedPair {
+	const wide = "max_inflight_messages 20000\n"
 	p := newBridgedPair(t)
-	far := roomyMosquitto(t, "")
-	p.ends[dialled] = far.end()
-	p.ends[dialling] = roomyMosquitto(t, p.connection(t, far.address(), far.path("cert.pem"), account{User: "any", Password: "any"}, kind, routes)).end()
+	far := roomyMosquitto(t, wide)
+	bridge := p.connection(t, far.address(), far.path("cert.pem"), account{User: "any", Password: "any"}, kind, routes)
+	p.ends = [2]*bridgeEnd{dialling: roomyMosquitto(t, wide+bridge).end(), dialled: far.end()}
 	return p
 }
 

@@ -15,8 +15,8 @@ import (
 // A bridge between KeepMQ and Mosquitto, whichever makes it, is played beside the same bridge between two
 // Mosquittos. Through outages it leaves the same retained messages, and delivers the whole backlog in order.
 //
-// Two Mosquittos have faults that KeepMQ need not share: they drop parts of a backlog with QoS 2, and swap the old
-// and the new value of a topic that goes both ways. So the value that was published last is right too.
+// After an outage, two Mosquittos swap the old and the new value of a topic that goes both ways. KeepMQ's own
+// bridge does not, so the value that was published last is right too.
 func TestBridgesLikeTwoMosquittos(t *testing.T) {
 	t.Parallel()
 	s := start(t, "--config", allowLoopback(t))
@@ -32,7 +32,7 @@ func TestBridgesLikeTwoMosquittos(t *testing.T) {
 				if seed%3 == 0 {
 					on.partitions = 5
 				}
-				game := bridgeGame{t: t, r: r, kind: kind, routes: routes, last: map[string]string{}}
+				game := bridgeGame{t: t, r: r, routes: routes, last: map[string]string{}}
 				game.theirs = mosquittoPair(t, kind, routes)
 				game.ours = keepMQPair(t, on.org(t, "plain"), kind, routes)
 				game.play()
@@ -54,7 +54,6 @@ func newBridgedRoutes(r *rand.Rand, kind bridgeKind) []bridgedRoute {
 type bridgeGame struct {
 	t            *testing.T
 	r            *rand.Rand
-	kind         bridgeKind
 	routes       []bridgedRoute
 	theirs, ours *bridgedPair
 
@@ -164,7 +163,7 @@ func (g *bridgeGame) compare(when string) {
 		for side, end := range g.ours.ends {
 			got := end.retained()
 			for _, name := range slices.Sorted(maps.Keys(g.last)) {
-				if !g.isRight(name, got[name], want[side][name]) {
+				if got[name] != want[side][name] && got[name] != g.last[name] {
 					faults = append(faults, fmt.Sprintf("%s retains %q on %s, one of two Mosquittos %q; the last was %q",
 						end.name, got[name], name, want[side][name], g.last[name]))
 				}
@@ -190,17 +189,6 @@ func (g *bridgeGame) compare(when string) {
 		}
 		return nil
 	})
-}
-
-// isRight reports whether a topic may retain got where one of two Mosquittos retains theirs.
-func (g *bridgeGame) isRight(name, got, theirs string) bool {
-	if got == theirs || got == g.last[name] {
-		return true
-	}
-	// A plain bridge gets the flag only with the replay, of which Mosquitto may drop a part. Values rise.
-	ours, _ := strconv.Atoi(got)
-	older, _ := strconv.Atoi(theirs)
-	return g.kind.plain && ours > older
 }
 
 func withoutRepeats(all []string) []string {
