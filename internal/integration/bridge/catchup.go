@@ -28,8 +28,10 @@ const (
 	backlogPoll = 100 * time.Millisecond
 	// maxQuietRounds bounds the wait for the end of the incoming backlog, in units of quietTime.
 	maxQuietRounds = 20
-	// maxInterrupted is how many syncs in a row may coincide with the end of the bridge's connection before one is left out.
+	// maxInterrupted is how many syncs or resends in a row may coincide with the end of the bridge's connection before one is left out.
 	maxInterrupted = 5
+	// shortLink is the age below which the end of a link may be due to its resend.
+	shortLink = 10 * time.Second
 )
 
 // catchUp does those steps for a new link. compares says whether the last one is a sync.
@@ -39,10 +41,7 @@ func (r *run) catchUp(ctx context.Context, l *link, compares bool) error {
 		if err := r.awaitBacklogs(ctx, l); err != nil {
 			return at(here, err)
 		}
-		if err := r.resend(ctx, l); err != nil {
-			return err
-		}
-		r.farLost, r.overflowed = false, false
+		r.resendOrWarn(ctx, l)
 	}
 	if compares {
 		r.catchUpWanted.Notify()
@@ -126,19 +125,47 @@ func (r *run) missedTopics(ctx context.Context, l *link) (batches [][]string, er
 	return batches, nil
 }
 
+// errResendEnds is for a broker that disconnects whoever sends a message that it does not take.
+var errResendEnds = errs.E(errs.Unavailable, "the connection ends whenever it is sent the retained messages")
+
+// resendOrWarn raises an alert if resend fails. The bridge's other messages go on.
+func (r *run) resendOrWarn(ctx context.Context, l *link) {
+	err := r.resend(ctx, l)
+	switch {
+	case ctx.Err() != nil || l.near.Err() != nil || l.far.Err() != nil: // the next link tries again
+	case err != nil:
+		r.resendFailed = true
+		r.cfg.Log.Info("bridge: cannot send its retained messages again", "org", string(r.b.Org), "bridge", r.b.Name, "err", err)
+		summary := "Its retained messages could not be sent again after an outage, so some may be old or missing at the other broker."
+		if errors.Is(err, errResendEnds) {
+			summary += " That broker disconnects when it gets them: check what the bridge's user may publish there."
+		}
+		r.told(ctx, r.cfg.Warn(ctx, r.b, summary))
+	default:
+		if r.resendFailed {
+			r.withdrawWarning(ctx)
+		}
+		r.farLost, r.overflowed, r.resendFailed = false, false, false
+	}
+}
+
 // resend sends the missed retained messages. It reads them over a second connection to this server, so that the bridge's rights apply.
 func (r *run) resend(ctx context.Context, l *link) error {
 	batches, err := r.missedTopics(ctx, l)
 	if err != nil || len(batches) == 0 {
 		return at(here, err)
 	}
+	if r.shortResends >= maxInterrupted {
+		r.shortResends = 0
+		return at(there, errResendEnds)
+	}
+	r.shortResends++
 	c := r.nearConfig()
 	c.ClientID += ".resend"
 	c.CleanStart, c.Relay, c.Buffer, c.BufferBytes = true, true, readerWindow, bufferBytes
 	conn, err := client.Dial(ctx, c)
 	if err != nil {
-		r.cfg.Log.Info("bridge: cannot send its retained messages again", "org", string(r.b.Org), "bridge", r.b.Name, "err", err)
-		return r.cfg.Warn(ctx, r.b, "Its retained messages could not be read after an outage, so some may be old or missing at the other broker.")
+		return at(here, err)
 	}
 	defer func() { _ = conn.Close(ctx) }() // it has nothing to lose
 	for _, names := range batches {

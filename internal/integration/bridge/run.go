@@ -64,6 +64,8 @@ type run struct {
 	farLost       bool  // the other broker has lost its session, and has not been sent all retained messages since
 	overflowed    bool  // likewise, the bridge's queue here has dropped messages
 	dropped       int64 // how many, in all
+	resendFailed  bool  // and an alert says so
+	shortResends  int   // links in a row that have ended soon after a resend
 	knowsBit      bool  // it has accepted the bridge bit
 	freshSession  bool  // this run has seen its session begin
 }
@@ -204,6 +206,9 @@ func (r *run) connected(ctx context.Context) error {
 		end(err)
 	}
 	l.wait(both)
+	if time.Since(began) > shortLink {
+		r.shortResends = 0
+	}
 	return context.Cause(both)
 }
 

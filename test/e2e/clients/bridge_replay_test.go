@@ -139,6 +139,29 @@ func TestBridgeRefillsTheOtherBroker(t *testing.T) {
 	}
 }
 
+// A bridge that cannot send its retained messages again says so, and carries the rest.
+func TestBridgeCannotResend(t *testing.T) {
+	t.Parallel()
+	s := start(t, "--config", allowLoopback(t))
+	o, far, keepmq := s.org(t, "plain"), roomyMosquitto(t, ""), s.command(t)
+	here, there := newBridgeEnd(t, "KeepMQ", o.mqttAddress(), o.TLS(), o.user(t, "tester")), far.end()
+	o.bridge(t, far, "site", nil, topics("out", "out/#", 1, "", ""))
+	o.becomes(t, "site", "connected")
+	keepmq("bridge", "disable", "site", "--org", o.id)
+	here.publish(retain("out/a", "1", 0), retain("out/b", "2", 0))
+	keepmq("limit", "set", "client.subscriptions=1", "--org", o.id)
+	keepmq("bridge", "enable", "site", "--org", o.id)
+	eventually(t, func() error {
+		if alerts := keepmq("alert", "list", "--json", "--org", o.id); !strings.Contains(alerts, "could not be sent again") {
+			return fmt.Errorf("the alerts are %s", alerts)
+		}
+		return nil
+	})
+	here.publish(retain("out/c", "3", 1))
+	there.awaitRetained(map[string]string{"out/c": "3"})
+	same(t, "last error", o.state(t, "site").State.Error, "")
+}
+
 // A broker that refuses the bridge bit gets a plain connection, over which retained topics still stay current.
 func TestBridgeWithoutTheBridgeBit(t *testing.T) {
 	t.Parallel()
