@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"io"
@@ -214,22 +213,19 @@ func (b *Broker) postMessage(w http.ResponseWriter, r *http.Request, kind string
 }
 
 // authenticatePost returns the grant of whoever makes a request, and how many changes
-// were seen before. One connection is for one of them: who comes through another's
-// could take over what that one has proved.
+// were seen before. A connection may carry the requests of many clients, as that of a proxy
+// does, so nothing that an earlier request has proved counts for this one.
 func (b *Broker) authenticatePost(w http.ResponseWriter, r *http.Request, creds auth.Credentials) (*auth.Grant, uint64, error) {
 	if to := b.redirect.Load(); to != nil {
 		peerOf(r).judge("", to.err())
 		return nil, 0, to.err()
 	}
 	p, who := peerOf(r), creds.ClientID+"\x00"+creds.Username
-	said := sha256.Sum256([]byte(r.Header.Get("Authorization")))
-	if p.authorized && said != p.authorization {
-		w.Header().Set("Connection", "close")
-		return nil, 0, errs.E(errs.Denied, "a connection must keep the same Authorization header; open another")
-	}
-	p.authorized, p.authorization = true, said
-	if err := p.mayTry(r.Context(), who, func(time.Duration) {}); err != nil {
-		return nil, 0, err
+	// One handshake serves many requests, so a certificate does not exempt passwords from the limit on failed logins.
+	if p.cert == nil || creds.HasPassword {
+		if err := p.awaitTry(r.Context(), who, func(time.Duration) {}); err != nil {
+			return nil, 0, err
+		}
 	}
 	seen := b.changes.Load()
 	grant, err := b.cfg.Verifier.Verify(r.Context(), creds)

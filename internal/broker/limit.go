@@ -406,7 +406,7 @@ func (b *Broker) chargePost(r *http.Request, grant *auth.Grant, t *tenant, g *gr
 	t.stats.posted.Add(1)
 	t.past.in.Add(1)
 	t.past.bytes.Add(int64(size))
-	tolls := []toll{{&peerOf(r).bytes, quota.ClientByteRate, int64(size)},
+	tolls := []toll{{&peerOf(r).posters.of(grant.Principal()).bytes, quota.ClientByteRate, int64(size)},
 		{&t.shared.messages, quota.OrgMessageRate, 1}, {&t.shared.bytes, quota.OrgByteRate, int64(size)}}
 	if g != nil {
 		tolls = append(tolls, toll{&g.messages, quota.TypeMessageRate, 1}, toll{&g.bytes, quota.TypeByteRate, int64(size)})
@@ -425,7 +425,7 @@ func (b *Broker) chargePost(r *http.Request, grant *auth.Grant, t *tenant, g *gr
 // slowPost is slow for a message over HTTP, whether it is allowed or not.
 func (b *Broker) slowPost(r *http.Request, grant *auth.Grant, limits *quota.Limits) error {
 	rate := limits.Get(quota.ClientMessageRate)
-	delay, _ := peerOf(r).messages.Take(1, rate, quota.Now(), time.Hour)
+	delay, _ := peerOf(r).posters.of(grant.Principal()).messages.Take(1, rate, quota.Now(), time.Hour)
 	if delay == 0 {
 		return nil
 	}

@@ -20,7 +20,6 @@ import (
 	"github.com/keepmq/keepmq/internal/broker/tlstrim"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
 
 // harden returns base with what the broker insists on, for each client that base has a configuration for.
@@ -102,9 +101,7 @@ type peer struct {
 	webSocket bool         // it speaks WebSocket to the broker that handed it over
 	claimed   bool         // it belongs to a conn or to an HTTP request; guarded by b.mu
 
-	messages, bytes quota.Bucket // what came over HTTP; a conn has its own
-	authorized      bool         // a request has said who it is from, with this header
-	authorization   [32]byte
+	posters posterRates // of the clients that use it for HTTP; a conn has its own buckets
 }
 
 func (p *peer) Read(dst []byte) (int, error) {
@@ -198,6 +195,11 @@ func (p *peer) mayTry(ctx context.Context, client string, waits func(time.Durati
 	if p.cert != nil {
 		return nil
 	}
+	return p.awaitTry(ctx, client, waits)
+}
+
+// awaitTry is mayTry without the exemption for certificates.
+func (p *peer) awaitTry(ctx context.Context, client string, waits func(time.Duration)) error {
 	delay, err := p.guest.Delay(client)
 	if err != nil {
 		p.guest.Leave()

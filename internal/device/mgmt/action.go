@@ -117,20 +117,18 @@ const firmwareField = "mgmt.firmware"
 // An order is what is sent to a device.
 type order struct {
 	D     any    `json:"d,omitempty"`
-	ReqID string `json:"reqId"`
+	ReqID string `json:"reqId,omitempty"`
 }
 
 // orderFor returns the topic, after the device's part, and the body of what a device
 // is asked at a stage.
-func orderFor(action string, parameters []Parameter, s stage, id string) (topic string, body []byte, err error) {
+func orderFor(action string, parameters []Parameter, reported Firmware, s stage, id string) (topic string, body []byte, err error) {
 	o := order{ReqID: id}
 	firmware := fields{[]field{{Field: firmwareField}}}
 	k := kinds[action]
 	switch {
 	case s == describing:
-		none := 0
-		firmware.Fields[0].Value = Firmware{URI: value(parameters, "uri"), Name: value(parameters, "name"), Version: value(parameters, "version"),
-			Verifier: value(parameters, "verifier"), State: &none, UpdateStatus: &none}
+		firmware.Fields[0].Value = firmwareFor(k, parameters, reported)
 		topic, o.D = "device/update", firmware
 	case s == observing:
 		topic, o.D = "observe", firmware

@@ -3,8 +3,8 @@ package mgmt
 import (
 	"bytes"
 	"context"
-	"encoding/base64"
 	"encoding/json"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -67,10 +67,16 @@ type said struct {
 	by iam.Actor // who said it: the device, or its gateway
 }
 
+// unquotedID matches the answers in which the C SDK leaves out the quotation marks of our reqId.
+var unquotedID = regexp.MustCompile(`^(\{"rc":\d+,"reqId":)([0-9a-f-]{36})\}$`)
+
 // decode reads what a device says. Of what is no JSON object of this form it returns
 // the id, if there is one, so that the device can be told.
 func decode(payload []byte) (said, error) {
 	var x said
+	if unquotedID.Match(payload) {
+		payload = unquotedID.ReplaceAll(payload, []byte(`$1"$2"}`))
+	}
 	err := json.Unmarshal(payload, &x)
 	if err != nil {
 		var only struct {
@@ -93,11 +99,14 @@ func (x said) firmware() (f Firmware, err error) {
 		if y.Field != firmwareField || len(y.Value) == 0 {
 			continue
 		}
-		var part Firmware
+		var part struct {
+			Firmware
+			Updated json.RawMessage `json:"updatedDateTime"` // devices echo an empty text; the server keeps its own time
+		}
 		if err := json.Unmarshal(y.Value, &part); err != nil {
 			return f, errs.Wrap(errs.Invalid, err, "the value of "+firmwareField+" is not one")
 		}
-		f.merge(part, time.Time{})
+		f.merge(part.Firmware, time.Time{})
 	}
 	return f, nil
 }
@@ -257,6 +266,7 @@ func (s *Service) manage(ctx context.Context, d Name, x said) error {
 		asks, err := readAsks(ctx, tx, d)
 		old = err == nil && len(asks) == 0 && slices.Equal(m.Supports, supports) && m.lives(life, s.now())
 		old = old && m.knowsVersion(namedVersion(about))
+		old = old && m.pending.changed == 0 && m.needsID == isFromC(x.D.Supports)
 		if old && (about.Info != nil || about.Metadata != nil) { // most say it each time
 			old, err = s.Devices.Described(ctx, tx, d.Org, d.Type, d.ID, about)
 		}
@@ -265,7 +275,7 @@ func (s *Service) manage(ctx context.Context, d Name, x said) error {
 	if err != nil || old {
 		return err
 	}
-	return s.DB.Update(ctx, func(tx *store.Tx) error { return s.managed(ctx, tx, x.by, d, supports, life, about) })
+	return s.DB.Update(ctx, func(tx *store.Tx) error { return s.managed(ctx, tx, x, d, supports, life, about) })
 }
 
 // given returns what of v is there.
@@ -289,7 +299,8 @@ func (m Managed) lives(life time.Duration, now time.Time) bool {
 	return left >= life && left <= life+life/4
 }
 
-func (s *Service) managed(ctx context.Context, tx *store.Tx, by iam.Actor, d Name, supports []string, life time.Duration, about records.DetailsChange) error {
+func (s *Service) managed(ctx context.Context, tx *store.Tx, request said, d Name, supports []string, life time.Duration, about records.DetailsChange) error {
+	by := request.by
 	m, err := s.readManaged(ctx, tx, d)
 	fresh := err != nil && errs.CodeOf(err) == errs.NotFound
 	if err != nil && !fresh {
@@ -299,6 +310,10 @@ func (s *Service) managed(ctx context.Context, tx *store.Tx, by iam.Actor, d Nam
 	hasOther, err := s.noteFirmware(ctx, tx, d, &m, version)
 	if err != nil {
 		return err
+	}
+	listens := request.ReqID != nil // a device that wants no answer would not hear the update either
+	if listens && m.pending.isStale(about.Metadata) {
+		about.Metadata = nil
 	}
 	if err := s.Devices.Describe(ctx, tx, d.Org, d.Type, d.ID, about); err != nil {
 		return err
@@ -314,8 +329,14 @@ func (s *Service) managed(ctx context.Context, tx *store.Tx, by iam.Actor, d Nam
 	if life != 0 {
 		m.Dormant = now.Add(life + life/4)
 	}
+	m.needsID = isFromC(request.D.Supports)
 	if err := writeManaged(ctx, tx, d, m); err != nil {
 		return err
+	}
+	if m.pending.changed != 0 {
+		if err := s.scheduleUpdate(ctx, tx, d, pendingUpdates{}, m.pending.changed, now.Add(subscribeTime)); err != nil {
+			return err
+		}
 	}
 	asks, err := readAsks(ctx, tx, d)
 	if err != nil {
@@ -376,21 +397,13 @@ func timeOf(s string, now time.Time) time.Time {
 }
 
 func (s *Service) note(ctx context.Context, tx *store.Tx, d Name, x said) error {
-	e := LogEntry{Message: x.D.Message, Severity: x.D.Severity, Data: dataOf(x.D.Data), Logged: timeOf(x.D.Timestamp, s.now())}
+	e := LogEntry{Message: x.D.Message, Severity: x.D.Severity, Logged: timeOf(x.D.Timestamp, s.now())}
+	e.SetData(x.D.Data)
 	if err := e.check(); err != nil {
 		return err
 	}
 	_, err := s.writeLog(ctx, tx, d, e)
 	return err
-}
-
-// dataOf returns the data of a log entry: it should be base64, and is kept as it is if
-// not.
-func dataOf(s string) []byte {
-	if b, err := base64.StdEncoding.DecodeString(s); err == nil {
-		return b
-	}
-	return []byte(s)
 }
 
 // progress takes in how a device gets on with what it was asked.
@@ -414,6 +427,9 @@ func (s *Service) progress(ctx context.Context, tx *store.Tx, d Name, m Managed,
 		default:
 			heard = true
 			a.answered(x.Code, x.Message, f)
+			if before.stage == describing && a.stage == observing { // it has taken over the firmware, which not all SDKs echo
+				f = firmwareFor(a.kind, a.parameters, m.Firmware).stored()
+			}
 		}
 		if err := s.advance(ctx, tx, x.by, d, before, a); err != nil {
 			return err

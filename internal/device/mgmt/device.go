@@ -21,7 +21,9 @@ type Managed struct {
 	Active   time.Time // when it has said something last, up to an hour late
 	Firmware Firmware
 
-	named string // the fwVersion that it has sent last
+	named   string // the fwVersion that it has sent last
+	needsID bool   // it cannot take a message without a reqId
+	pending pendingUpdates
 }
 
 // Managed returns the managed device d. errs.NotFound: it is not managed.
@@ -40,9 +42,10 @@ func notManaged(d Name) error {
 func (s *Service) readManaged(ctx context.Context, tx *store.Tx, d Name) (m Managed, err error) {
 	var supports, firmware string
 	var dormant, active int64
-	const q = `SELECT supports, dormant_at, active_at, firmware, named_version FROM managed_device
+	const q = `SELECT supports, dormant_at, active_at, firmware, named_version, needs_id, changed, replaced_metadata FROM managed_device
 		WHERE org = $1 AND type = $2 AND device = $3 AND (dormant_at = 0 OR dormant_at > $4)`
-	err = tx.QueryRowContext(ctx, q, d.Org, d.Type, d.ID, s.Now().UnixMicro()).Scan(&supports, &dormant, &active, &firmware, &m.named)
+	err = tx.QueryRowContext(ctx, q, d.Org, d.Type, d.ID, s.Now().UnixMicro()).
+		Scan(&supports, &dormant, &active, &firmware, &m.named, &m.needsID, &m.pending.changed, &m.pending.replaced)
 	if err != nil {
 		return m, store.NoRow(err, notManaged(d))
 	}
@@ -62,11 +65,11 @@ func writeManaged(ctx context.Context, tx *store.Tx, d Name, m Managed) error {
 	if !m.Dormant.IsZero() {
 		dormant = m.Dormant.UnixMicro()
 	}
-	const q = `INSERT INTO managed_device (org, type, device, supports, dormant_at, active_at, firmware, named_version)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, $8)
+	const q = `INSERT INTO managed_device (org, type, device, supports, dormant_at, active_at, firmware, named_version, needs_id)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)
 		ON CONFLICT (org, type, device) DO UPDATE SET supports = excluded.supports, dormant_at = excluded.dormant_at,
-			active_at = excluded.active_at, firmware = excluded.firmware, named_version = excluded.named_version`
-	_, err = tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, strings.Join(m.Supports, " "), dormant, m.Active.UnixMicro(), string(firmware), m.named)
+			active_at = excluded.active_at, firmware = excluded.firmware, named_version = excluded.named_version, needs_id = excluded.needs_id`
+	_, err = tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, strings.Join(m.Supports, " "), dormant, m.Active.UnixMicro(), string(firmware), m.named, m.needsID)
 	return errs.While("write managed device", err)
 }
 
@@ -135,10 +138,16 @@ func (s *Service) advance(ctx context.Context, tx *store.Tx, by iam.Actor, d Nam
 		map[string]any{"request": x.request, "action": x.action, "status": x.status.String(), "message": x.message})
 }
 
+// isFromC reports whether the supports of a manage request come from the C SDK, which alone writes 1 and 0 for true and false.
+func isFromC(supports map[string]any) bool {
+	_, isNumber := supports[DeviceActions].(float64)
+	return isNumber
+}
+
 func supportsOf(said map[string]any) ([]string, error) {
 	var all []string
 	for name, is := range said {
-		if is != true {
+		if is != true && is != 1.0 {
 			continue
 		}
 		if len(name) > 36 || name == "" || strings.ContainsFunc(name, func(c rune) bool { return unicode.IsSpace(c) || !unicode.IsPrint(c) }) {

@@ -2,6 +2,7 @@ package mgmt
 
 import (
 	"context"
+	"encoding/base64"
 	"fmt"
 	"strings"
 	"time"
@@ -36,6 +37,26 @@ type LogEntry struct {
 	Severity int
 	Data     []byte
 	Logged   time.Time // zero when it is added: now
+
+	plain bool // Data was sent as it is
+}
+
+// SetData takes data as Watson's clients send it: it should be in base64, and is kept as it is if not.
+func (e *LogEntry) SetData(text string) {
+	data, err := base64.StdEncoding.DecodeString(text)
+	e.plain = err != nil || base64.StdEncoding.EncodeToString(data) != text
+	if e.plain {
+		data = []byte(text)
+	}
+	e.Data = data
+}
+
+// DataText returns the text that SetData was given, and other data in base64.
+func (e LogEntry) DataText() string {
+	if e.plain {
+		return string(e.Data)
+	}
+	return base64.StdEncoding.EncodeToString(e.Data)
 }
 
 // An ErrorCode is one that a device, or somebody for it, has noted. What it means is
@@ -57,10 +78,10 @@ func (e LogEntry) check() error {
 	return nil
 }
 
-const logColumns = `id, message, severity, data, logged_at`
+const logColumns = `id, message, severity, data, logged_at, plain`
 
 func (e *LogEntry) scan(row store.Scanner) error {
-	return row.Scan(&e.ID, &e.Message, &e.Severity, &e.Data, store.UnixTime(&e.Logged))
+	return row.Scan(&e.ID, &e.Message, &e.Severity, &e.Data, store.UnixTime(&e.Logged), &e.plain)
 }
 
 // Log returns what was noted about a device in the last seven days, the latest first.
@@ -111,9 +132,10 @@ func (s *Service) writeLog(ctx context.Context, tx *store.Tx, d Name, e LogEntry
 	if e.Data == nil {
 		e.Data = []byte{}
 	}
-	const q = `INSERT INTO device_log (org, type, device, id, message, severity, data, size, logged_at, received_at)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`
-	_, err = tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, e.ID, e.Message, e.Severity, e.Data, len(e.Message)+len(e.Data), e.Logged.UnixMicro(), now.UnixMicro())
+	const q = `INSERT INTO device_log (org, type, device, id, message, severity, data, size, logged_at, received_at, plain)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`
+	_, err = tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, e.ID, e.Message, e.Severity, e.Data, len(e.Message)+len(e.Data),
+		e.Logged.UnixMicro(), now.UnixMicro(), e.plain)
 	if err != nil {
 		return e, fmt.Errorf("insert log entry: %w", err)
 	}

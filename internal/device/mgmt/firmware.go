@@ -1,6 +1,7 @@
 package mgmt
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -22,6 +23,44 @@ type Firmware struct {
 	State        *int       `json:"state,omitempty"`        // 0 idle, 1 downloading, 2 downloaded
 	UpdateStatus *int       `json:"updateStatus,omitempty"` // 0 success, 1 in progress, more: it failed
 	Updated      *time.Time `json:"updatedDateTime,omitempty"`
+}
+
+// sentFirmware is firmware as devices get it. It has every field, because the Python SDK's network thread dies of a missing one.
+type sentFirmware struct {
+	Version      string `json:"version"`
+	Name         string `json:"name"`
+	URI          string `json:"uri"`
+	Verifier     string `json:"verifier"`
+	State        int    `json:"state"`
+	UpdateStatus int    `json:"updateStatus"`
+	Updated      string `json:"updatedDateTime"` // empty, as the platform sent it
+}
+
+func (f sentFirmware) stored() Firmware {
+	return Firmware{Version: f.Version, Name: f.Name, URI: f.URI, Verifier: f.Verifier, State: &f.State, UpdateStatus: &f.UpdateStatus}
+}
+
+// firmwareFor returns the firmware that a request names. A download begins afresh. An update builds on what the device
+// has reported, because the SDKs overwrite their state with ours, and install only in the state downloaded.
+func firmwareFor(k kind, parameters []Parameter, reported Firmware) sentFirmware {
+	if k == firmwareDownload {
+		reported = Firmware{}
+	}
+	return sentFirmware{
+		Version:  cmp.Or(value(parameters, "version"), reported.Version),
+		Name:     cmp.Or(value(parameters, "name"), reported.Name),
+		URI:      cmp.Or(value(parameters, "uri"), reported.URI),
+		Verifier: cmp.Or(value(parameters, "verifier"), reported.Verifier),
+		State:    max(reported.state(), idle),
+	}
+}
+
+// describesImage reports whether the devices must be told the parameters of an update. A version alone only says what to expect of them.
+func (n NewRequest) describesImage() bool {
+	if n.Action != FirmwareUpdate || n.AfterDownload {
+		return false
+	}
+	return slices.ContainsFunc(n.Parameters, func(p Parameter) bool { return p.Name != "version" })
 }
 
 // GrantQuery ends a firmware URI that needs a secret for each device. See Config.Grant.

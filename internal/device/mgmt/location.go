@@ -61,7 +61,7 @@ func readLocation(ctx context.Context, tx *store.Tx, d Name) (l Location, err er
 	return l, errs.While("read location", json.Unmarshal([]byte(place), &l.Place))
 }
 
-// SetLocation says where a device is, and returns it as it is kept.
+// SetLocation says where a device is, and returns it as it is kept. A managed device is told.
 func (s *Service) SetLocation(ctx context.Context, a iam.Actor, d Name, l Location) (Location, error) {
 	if err := l.Check(); err != nil {
 		return Location{}, err
@@ -73,7 +73,10 @@ func (s *Service) SetLocation(ctx context.Context, a iam.Actor, d Name, l Locati
 	l.Measured = l.Measured.UTC().Truncate(time.Microsecond)
 	detail := map[string]any{"longitude": l.Longitude, "latitude": l.Latitude}
 	return l, s.change(ctx, a, d, "device.location", detail, func(ctx context.Context, tx *store.Tx) error {
-		return writeLocation(ctx, tx, d, l)
+		if err := writeLocation(ctx, tx, d, l); err != nil {
+			return err
+		}
+		return s.markChanged(ctx, tx, d, locationAttribute, "")
 	})
 }
 

@@ -50,6 +50,7 @@ type Service struct {
 	Config
 	log     *slog.Logger
 	wake    background.Signal
+	updates background.Signal // wakes the sender of attributes
 	changes ratelimit.Limiter[Name]
 
 	mu    sync.Mutex // guards turns
@@ -61,7 +62,9 @@ func New(c Config) *Service {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	return &Service{Config: c, log: c.Log, wake: background.NewSignal(), turns: map[auth.OrgID]*turn{}}
+	s := &Service{Config: c, log: c.Log, wake: background.NewSignal(), updates: background.NewSignal(), turns: map[auth.OrgID]*turn{}}
+	c.Devices.OnDetailsChange(s.detailsChanged)
+	return s
 }
 
 // A Name names a device in its organisation.

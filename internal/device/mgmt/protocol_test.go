@@ -193,7 +193,8 @@ func TestFirmware(t *testing.T) {
 	}
 	r := a.initiate(FirmwareDownload, firmware...)
 	h := a.expect("device/update")
-	if v := string(h.D.Fields[0].Value); h.D.Fields[0].Field != "mgmt.firmware" || v != `{"version":"2.0","uri":"https://example.com/fw","state":0,"updateStatus":0}` {
+	const whole = `{"version":"2.0","name":"","uri":"https://example.com/fw","verifier":"","state":0,"updateStatus":0,"updatedDateTime":""}`
+	if v := string(h.D.Fields[0].Value); h.D.Fields[0].Field != "mgmt.firmware" || v != whole {
 		t.Errorf("it is told of %s", v)
 	}
 	restart()

@@ -50,6 +50,8 @@ type NewRequest struct {
 	// Override ends what the devices were asked to do before and have not done. Without
 	// it, a device that is busy with the same kind of thing refuses the request.
 	Override bool
+	// AfterDownload says that the devices of an update have its parameters from their download.
+	AfterDownload bool
 }
 
 func (n *NewRequest) check() error {
@@ -116,7 +118,7 @@ func (s *Service) InitiateIn(ctx context.Context, tx *store.Tx, a iam.Actor, org
 	if err != nil {
 		return r, err
 	}
-	if err := s.insert(ctx, tx, r, n.Devices); err != nil {
+	if err := s.insert(ctx, tx, r, n); err != nil {
 		return r, err
 	}
 	tx.OnCommit(s.kick)
@@ -213,7 +215,7 @@ func (s *Service) free(ctx context.Context, tx *store.Tx, org auth.OrgID, n NewR
 	return slices.Compact(ended), nil
 }
 
-func (s *Service) insert(ctx context.Context, tx *store.Tx, r Request, devices []records.DeviceName) error {
+func (s *Service) insert(ctx context.Context, tx *store.Tx, r Request, n NewRequest) error {
 	if err := makeRoom(ctx, tx, r.Org); err != nil {
 		return err
 	}
@@ -227,8 +229,12 @@ func (s *Service) insert(ctx context.Context, tx *store.Tx, r Request, devices [
 		return fmt.Errorf("insert request: %w", err)
 	}
 	first := target{kind: kinds[r.Action]}
-	first.enter(first.kind.first())
-	for some := range slices.Chunk(devices, chunk) {
+	stage := first.kind.first()
+	if n.describesImage() {
+		stage = describing
+	}
+	first.enter(stage)
+	for some := range slices.Chunk(n.Devices, chunk) {
 		args := []any{r.Org, r.ID, int(Running), int(first.stage), first.reached, now, r.Expires.UnixMicro()}
 		var b strings.Builder
 		b.WriteString(`INSERT INTO management_target (org, request, status, stage, reached, send_at, updated_at, expires_at, type, device, asked) VALUES `)

@@ -58,7 +58,7 @@ func (s *Service) inTurn(ctx context.Context, org auth.OrgID, do func() error) e
 // kick has what is to be sent looked for.
 func (s *Service) kick() { s.wake.Notify() }
 
-// Run sends devices what they are asked, and ends what has taken too long, until ctx
+// Run sends devices what they are asked and what has changed, and ends what has taken too long, until ctx
 // ends. What it was about to send then is sent after the next start.
 func (s *Service) Run(ctx context.Context) {
 	var wait time.Duration
@@ -73,11 +73,23 @@ func (s *Service) Run(ctx context.Context) {
 		Retry:   background.RetryAfter(retry),
 		Failure: "device management: cannot send pending requests; trying again",
 	}
+	var updateWait time.Duration
+	update := background.Job{
+		Do: func(ctx context.Context) (err error) {
+			updateWait, err = s.sendUpdates(ctx)
+			return err
+		},
+		AtStart: true,
+		Next:    func(background.Result) time.Duration { return updateWait },
+		Wake:    s.updates,
+		Retry:   background.RetryAfter(retry),
+		Failure: "device management: cannot send changed attributes; trying again",
+	}
 	expire := func(ctx context.Context) error {
 		defer s.wake.Notify()
 		return s.end(ctx)
 	}
-	background.Run(ctx, s.log, send, background.Job{Do: expire, Every: sweep, Failure: "device management: cannot expire requests"})
+	background.Run(ctx, s.log, send, update, background.Job{Do: expire, Every: sweep, Failure: "device management: cannot expire requests"})
 }
 
 // A due is what is to be sent to a device.
@@ -86,6 +98,7 @@ type due struct {
 	request    string
 	action     string
 	parameters []Parameter
+	firmware   Firmware // as the device has reported it
 	stage      stage
 	id         string
 	at         int64
@@ -125,7 +138,7 @@ func (s *Service) sendAll(ctx context.Context, all []due) error {
 	}
 	results := make(chan result, len(all))
 	for i, x := range all {
-		about, body, err := orderFor(x.action, s.granted(x), x.stage, x.id)
+		about, body, err := orderFor(x.action, s.granted(x), x.firmware, x.stage, x.id)
 		if err == nil {
 			// Whoever is away for longer hears it again when it says that it is managed.
 			err = s.send(ctx, x.device, about, body, 1, s.Now().Add(patience), func(err error) { results <- result{i, err} })
@@ -151,12 +164,16 @@ func (s *Service) sendAll(ctx context.Context, all []due) error {
 }
 
 func (s *Service) due(ctx context.Context) ([]due, error) {
-	const q = `SELECT t.org, t.type, t.device, t.request, t.stage, t.asked, t.send_at, r.action, r.parameters
+	const q = `SELECT t.org, t.type, t.device, t.request, t.stage, t.asked, t.send_at, r.action, r.parameters, COALESCE(m.firmware, '{}')
 			FROM management_target t JOIN management_request r ON r.org = t.org AND r.id = t.request
+			LEFT JOIN managed_device m ON m.org = t.org AND m.type = t.type AND m.device = t.device
 			WHERE t.send_at <> 0 ORDER BY t.send_at LIMIT $1`
 	return store.List(store.ForAll(ctx), s.DB, func(x *due, row store.Scanner) error {
-		var parameters string
-		if err := row.Scan(&x.device.Org, &x.device.Type, &x.device.ID, &x.request, &x.stage, &x.id, &x.at, &x.action, &parameters); err != nil {
+		var parameters, firmware string
+		if err := row.Scan(&x.device.Org, &x.device.Type, &x.device.ID, &x.request, &x.stage, &x.id, &x.at, &x.action, &parameters, &firmware); err != nil {
+			return err
+		}
+		if err := json.Unmarshal([]byte(firmware), &x.firmware); err != nil {
 			return err
 		}
 		return json.Unmarshal([]byte(parameters), &x.parameters)

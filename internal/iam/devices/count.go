@@ -14,7 +14,17 @@ import (
 
 // CountDeviceTypes returns how many device types of an organisation f chooses.
 func (r *Service) CountDeviceTypes(ctx context.Context, a iam.Actor, org auth.OrgID, f TypeFilter) (int64, error) {
-	return r.access.CountChosen(ctx, a, org, "device_type", f.chosen(org), rbac.TypeRead)
+	if len(f.Metadata) == 0 {
+		return r.access.CountChosen(ctx, a, org, "device_type", f.chosen(org), rbac.TypeRead)
+	}
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.TypeRead, rbac.Shared)
+	if err != nil {
+		return 0, err
+	}
+	if err := f.Metadata.check(); err != nil {
+		return 0, err
+	}
+	return r.typeList(org, f).count(ctx)
 }
 
 // CountGroups returns how many resource groups an organisation has, as far as they are

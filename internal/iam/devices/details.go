@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -24,6 +23,22 @@ type DeviceInfoChange struct {
 	FirmwareVersion     *string `json:"fwVersion,omitempty"`
 	HardwareVersion     *string `json:"hwVersion,omitempty"`
 	DescriptiveLocation *string `json:"descriptiveLocation,omitempty"`
+}
+
+// A DetailsHook is called within the transaction in which somebody other than the device has changed its details.
+// An error undoes the change.
+type DetailsHook func(ctx context.Context, tx *store.Tx, before, after records.Device) error
+
+// OnDetailsChange adds a hook. Call it before the Service is used.
+func (r *Service) OnDetailsChange(hook DetailsHook) { r.detailsHooks = append(r.detailsHooks, hook) }
+
+func (r *Service) tellDetails(ctx context.Context, tx *store.Tx, before, after records.Device) error {
+	for _, hook := range r.detailsHooks {
+		if err := hook(ctx, tx, before, after); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // DescribeDevice changes what is said about a device.
@@ -66,7 +81,10 @@ func (r *Service) DescribeDevice(ctx context.Context, a iam.Actor, org auth.OrgI
 			WHERE org = $1 AND type = $2 AND id = $3`
 		_, err = tx.ExecContext(ctx, q, org, typ, id, d.Info.Text(), d.Metadata, d.Extensions, d.Alert, store.MicrosOrZero(d.Alerted), now.UnixMicro(),
 			d.StatedMetadata)
-		return errs.While("update device", err)
+		if err != nil {
+			return fmt.Errorf("update device: %w", err)
+		}
+		return r.tellDetails(ctx, tx, before, d)
 	})
 	if err != nil {
 		return records.Device{}, err

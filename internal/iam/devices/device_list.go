@@ -23,6 +23,12 @@ type DeviceFilter struct {
 	Disabled *bool              // disabled, or not disabled, only
 	Info     records.DeviceInfo // who says the same in each field that is not empty
 
+	// GatewayType and GatewayID choose by one half of the gateway's name.
+	GatewayType, GatewayID string
+	Metadata               MetadataFilter
+	// ByID orders by id and then by type. Descending reverses the order. Neither goes with Prefix.
+	ByID, Descending bool
+
 	groups []string // in one of these resource groups; nil: in any or none
 }
 
@@ -38,6 +44,13 @@ func (f DeviceFilter) check() error {
 		bad.Add(auth.CheckDeviceID("id", f.ID))
 	}
 	bad.Add(checkGateway(f.Gateway))
+	if f.GatewayType != "" {
+		bad.Add(auth.CheckName("gateway type", f.GatewayType))
+	}
+	if f.GatewayID != "" {
+		bad.Add(auth.CheckDeviceID("gateway id", f.GatewayID))
+	}
+	bad.Add(f.Metadata.check())
 	return bad.Err()
 }
 
@@ -56,11 +69,25 @@ func (f DeviceFilter) Query(org auth.OrgID, typ, id string, limit int) (string, 
 // chosen returns the conditions of query, and the order in which it reads.
 func (f DeviceFilter) chosen(org auth.OrgID, typ, id string) (iam.Statement, string) {
 	q := iam.Statement{Args: []any{org}, Where: []string{"org = $1"}}
+	says(&q, f.Info)
+	f.Metadata.narrow(&q)
+	if f.GatewayType != "" {
+		q.And("gateway_type || '' = %s", f.GatewayType)
+	}
+	if f.GatewayID != "" {
+		q.And("gateway_id || '' = %s", f.GatewayID)
+	}
+	if f.groups != nil {
+		q.Where = append(q.Where, records.InGroups(&q, org, "device", f.groups))
+	}
+	if f.ByID || f.Descending {
+		order := f.reordered(&q, typ, id)
+		return q, order
+	}
 	if f.ID != "" {
 		f.Prefix = f.ID
 		q.And("id || '' = %s", f.ID)
 	}
-	says(&q, f.Info)
 	if f.Disabled != nil && f.Gateway == "" {
 		q.And("disabled = %s", *f.Disabled)
 	}
@@ -95,10 +122,51 @@ func (f DeviceFilter) chosen(org auth.OrgID, typ, id string) (iam.Statement, str
 	if f.Prefix != "" && f.Gateway == "" {
 		q.And("id < %s", f.Prefix+iam.Behind)
 	}
-	if f.groups != nil {
-		q.Where = append(q.Where, records.InGroups(&q, org, "device", f.groups))
-	}
 	return q, order
+}
+
+// reordered is the rest of chosen for a list in another order than the usual one.
+func (f DeviceFilter) reordered(q *iam.Statement, typ, id string) (order string) {
+	if f.Type != "" {
+		q.And("type = %s", f.Type)
+	}
+	if f.ID != "" {
+		q.And("id = %s", f.ID)
+	}
+	if f.Disabled != nil {
+		q.And("disabled = %s", *f.Disabled)
+	}
+	if t, i, ok := strings.Cut(f.Gateway, ":"); ok {
+		q.And("gateway_type = %s AND gateway_id = %s AND gateway_id <> ''", t, i)
+	}
+	follows, direction := ">", ""
+	if f.Descending {
+		follows, direction = "<", " DESC"
+	}
+	switch {
+	case id == "": // the first page
+	case f.Type != "":
+		q.And("id "+follows+" %s", id)
+	case f.ByID:
+		q.And("(id, type) "+follows+" (%s, %s)", id, typ)
+	default:
+		q.And("(type, id) "+follows+" (%s, %s)", typ, id)
+	}
+	if f.ByID && f.Type == "" {
+		return "id" + direction + ", type" + direction
+	}
+	return "type" + direction + ", id" + direction
+}
+
+func (r *Service) deviceList(org auth.OrgID, f DeviceFilter) filteredList[records.Device] {
+	return filteredList[records.Device]{
+		filter:   f.Metadata,
+		metadata: func(d records.Device) string { return d.Metadata },
+		read: func(ctx context.Context, after records.Device, limit int) ([]records.Device, error) {
+			q, args := f.Query(org, after.Type, after.ID, limit)
+			return iam.List[records.Device](ctx, r.core, q, args...)
+		},
+	}
 }
 
 // says adds the condition that what is stored as info has the fields of i that are not
@@ -133,8 +201,7 @@ func (r *Service) Devices(ctx context.Context, a iam.Actor, org auth.OrgID, f De
 			return nil, "", nil
 		}
 	}
-	q, args := f.Query(org, key[0], key[1], size+1)
-	all, err := iam.List[records.Device](ctx, r.core, q, args...)
+	all, err := r.deviceList(org, f).first(ctx, records.Device{Type: key[0], ID: key[1]}, size+1)
 	if err != nil {
 		return nil, "", err
 	}
@@ -180,6 +247,9 @@ func (r *Service) CountDevices(ctx context.Context, a iam.Actor, org auth.OrgID,
 		if len(f.groups) == 0 {
 			return 0, nil
 		}
+	}
+	if len(f.Metadata) > 0 {
+		return r.deviceList(org, f).count(ctx)
 	}
 	q, _ := f.chosen(org, "", "")
 	err = r.core.View(ctx, func(tx *store.Tx) error {

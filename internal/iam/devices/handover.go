@@ -296,6 +296,7 @@ func (r *Service) moveToCustomer(
 }
 
 func (r *Service) patchMetadata(ctx context.Context, tx *store.Tx, d records.Device, patch string) error {
+	before := d
 	if err := editMetadata(&d, patch, mergePatch); err != nil {
 		return err
 	}
@@ -305,6 +306,9 @@ func (r *Service) patchMetadata(ctx context.Context, tx *store.Tx, d records.Dev
 	const q = `UPDATE device SET metadata = $4, stated_metadata = $5, updated_at = $6 WHERE org = $1 AND type = $2 AND id = $3`
 	if err := store.Exec(ctx, tx, q, d.Org, d.Type, d.ID, d.Metadata, d.StatedMetadata, r.core.Now().UnixMicro()); err != nil {
 		return errs.While("update device", err)
+	}
+	if err := r.tellDetails(ctx, tx, before, d); err != nil {
+		return err
 	}
 	_, err := r.regroup(ctx, tx, d.Org, d.Name())
 	return err

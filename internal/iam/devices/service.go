@@ -29,6 +29,7 @@ type Service struct {
 	lineages    sync.Map // auth.OrgID to *Lineages
 	pending     background.Signal
 
+	detailsHooks  []DetailsHook
 	handoverHooks []HandoverHook
 	hasReadings   HasReadings // nil without a history
 

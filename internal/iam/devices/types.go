@@ -76,6 +76,9 @@ type TypeFilter struct {
 	ID    string
 	Class string
 	Info  records.DeviceInfo // that says the same in each field that is not empty
+
+	Metadata   MetadataFilter
+	Descending bool // reverses the order
 }
 
 func (f TypeFilter) chosen(org auth.OrgID) iam.Statement {
@@ -87,7 +90,27 @@ func (f TypeFilter) chosen(org auth.OrgID) iam.Statement {
 		q.And("class = %s", f.Class)
 	}
 	says(&q, f.Info)
+	f.Metadata.narrow(&q)
 	return q
+}
+
+func (r *Service) typeList(org auth.OrgID, f TypeFilter) filteredList[records.DeviceType] {
+	follows, order := "id > %s", "id"
+	if f.Descending {
+		follows, order = "id < %s", "id DESC"
+	}
+	return filteredList[records.DeviceType]{
+		filter:   f.Metadata,
+		metadata: func(t records.DeviceType) string { return t.Metadata },
+		read: func(ctx context.Context, after records.DeviceType, limit int) ([]records.DeviceType, error) {
+			q := f.chosen(org)
+			if after.ID != "" {
+				q.And(follows, after.ID)
+			}
+			query := `SELECT ` + records.TypeColumns + ` FROM device_type WHERE ` + strings.Join(q.Where, " AND ") + ` ORDER BY ` + order + ` LIMIT ` + q.Arg(limit)
+			return iam.List[records.DeviceType](ctx, r.core, query, q.Args...)
+		},
+	}
 }
 
 // DeviceTypes lists the device types of an organisation that f chooses, by id.
@@ -104,10 +127,10 @@ func (r *Service) DeviceTypes(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	if err != nil {
 		return nil, "", err
 	}
-	q := f.chosen(org)
-	q.And("id > %s", key[0])
-	limit := q.Arg(size + 1)
-	all, err := iam.List[records.DeviceType](ctx, r.core, `SELECT `+records.TypeColumns+` FROM device_type WHERE `+strings.Join(q.Where, " AND ")+` ORDER BY id LIMIT `+limit, q.Args...)
+	if err := f.Metadata.check(); err != nil {
+		return nil, "", err
+	}
+	all, err := r.typeList(org, f).first(ctx, records.DeviceType{ID: key[0]}, size+1)
 	if err != nil {
 		return nil, "", err
 	}
@@ -221,4 +244,19 @@ func (r *Service) DeleteDeviceType(ctx context.Context, a iam.Actor, org auth.Or
 	}
 	r.typeChanged(ctx, TypeChange{By: a, Org: org, Type: id, Decoder: hadDecoder})
 	return nil
+}
+
+// Template returns the type of a device that a is about to create, for callers that fill in defaults from it.
+// It takes the permission to create devices, and not that to read types.
+func (r *Service) Template(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (records.DeviceType, error) {
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.DeviceWrite, rbac.WholeOrg)
+	if err != nil {
+		return records.DeviceType{}, err
+	}
+	if err := auth.CheckName("device type", id); err != nil {
+		return records.DeviceType{}, err
+	}
+	return store.Read(ctx, r.core, func(tx *store.Tx) (records.DeviceType, error) {
+		return records.ReadType(ctx, tx, org, id)
+	})
 }

@@ -45,6 +45,9 @@ var (
 	ErrNoName    = errors.New("the certificate has no usable name where its authority's identity setting expects one")
 )
 
+// NoSuchOrg begins the reason that an administrator sees for a client of an organisation that has never existed.
+const NoSuchOrg = "this server has no organisation"
+
 // ErrNotAnonymous is why somebody without a name is not let in.
 var ErrNotAnonymous = errors.New("anonymous clients are not allowed")
 

@@ -15,6 +15,10 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
+// notRegistered is the reason for every device that a gateway cannot register, so that it does not find out which exist.
+// A device that exists is never taken over: that would give any gateway the commands of any device.
+const notRegistered = "this device cannot be registered; if it exists, attach it to the gateway with keepmq device attach, and otherwise create its type"
+
 // Register makes the device known that stands in a topic of the organisation, for
 // a gateway that may do so: of a device type that is there and not of gateways, a
 // device that is not, and that is attached to the gateway from then on. Its token
@@ -33,7 +37,7 @@ func (r *Service) Register(ctx context.Context, ref auth.Ref, inTopic string) er
 	device := auth.Principal{Org: d.Org, Kind: auth.Device, ID: typ + ":" + id}
 	if err := iam.Outage.Wrap(r.access.Unlocked(ctx, access.LockedPrincipal(device))); err != nil {
 		if errs.CodeOf(err) == errs.Denied {
-			err = errs.Wrap(errs.Denied, err, "this device cannot be registered")
+			err = errs.Wrap(errs.Denied, err, notRegistered)
 		}
 		return err
 	}
@@ -60,7 +64,7 @@ func (r *Service) Register(ctx context.Context, ref auth.Ref, inTopic string) er
 	switch errs.CodeOf(err) {
 	case errs.Conflict, errs.NotFound, errs.Invalid:
 		// What is there already, and what types there are, is not for the gateway to find out.
-		return errs.Wrap(errs.Denied, err, "this device cannot be registered")
+		return errs.Wrap(errs.Denied, err, notRegistered)
 	}
 	return err
 }

@@ -2,9 +2,11 @@ package verify
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -25,5 +27,11 @@ func (r *Service) RefusedStrangers(ctx context.Context, a iam.Actor) ([]refusal.
 		_, found := slices.BinarySearch(known, org)
 		return found
 	})
-	return r.core.Refusals.ListAll(unknown), nil
+	all := r.core.Refusals.ListAll(unknown)
+	for i, x := range all {
+		if x.Org != "" && x.Reason == refusals.ErrNobody.Error() {
+			all[i].Reason = fmt.Sprintf("%s %s; to move it here, run keepmq org create NAME --id %[2]s", refusals.NoSuchOrg, x.Org)
+		}
+	}
+	return all, nil
 }

@@ -57,6 +57,9 @@ func (b *Bucket) Take(n, rate int64, now Moment, patience time.Duration) (wait t
 	}
 }
 
+// Full reports whether all that was taken has run in again.
+func (b *Bucket) Full(now Moment) bool { return b.empty.Load() <= int64(now) }
+
 // Return puts n back that were taken.
 func (b *Bucket) Return(n, rate int64) {
 	if n > 0 {

@@ -258,8 +258,9 @@ func (s *Service) request(ctx context.Context, tx *store.Tx, r Rollout, b batch,
 		return err
 	}
 	n := mgmt.NewRequest{
-		Action:  b.action,
-		Timeout: r.terms.timeout,
+		Action:        b.action,
+		Timeout:       r.terms.timeout,
+		AfterDownload: b.action == mgmt.FirmwareUpdate,
 		Parameters: []mgmt.Parameter{
 			{Name: "name", Value: x.Name},
 			{Name: "version", Value: x.Version},

@@ -3,11 +3,13 @@ package cli
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/iam/refusals"
 )
 
 func explainCommand(e *env) *cobra.Command {
@@ -64,10 +66,33 @@ func explainRefusals(e *env) *cobra.Command {
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		head := []string{"NUMBER", "WHO", "ACTION", "TOPIC", "COUNT", "BECAUSE"}
 		found := listOf(r.api().ListRefusals(ctx, r.org, client.ListRefusalsQuery{Who: first(a...)}))
-		return found.print(e, head, func(x client.Refusal) []string {
+		err := found.print(e, head, func(x client.Refusal) []string {
 			return []string{x.ID, x.Who, x.Action, x.Topic, itoa(x.Count), x.Reason}
 		})
+		if err != nil {
+			return err
+		}
+		e.noteUnknownOrgs(ctx, r)
+		return nil
 	})
+}
+
+// noteUnknownOrgs tells an administrator of refused clients that are in no organisation's list.
+func (e *env) noteUnknownOrgs(ctx context.Context, r *remote) {
+	me, err := r.api().GetMe(ctx)
+	if err != nil || !me.Admin { // for others, the next request would be a refusal on the audit record
+		return
+	}
+	strangers, err := r.api().ListServerRefusals(ctx)
+	if err != nil {
+		return
+	}
+	for _, x := range strangers.Items {
+		if strings.HasPrefix(x.Reason, refusals.NoSuchOrg) {
+			e.note("%s was refused too: %s. For all such clients, run keepmq server refusals", cmp.Or(x.Client, x.Who), x.Reason)
+			return
+		}
+	}
 }
 
 func serverRefusals(e *env) *cobra.Command {

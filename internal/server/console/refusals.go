@@ -126,6 +126,9 @@ func (f frame) connectRemedy(x refusal.Refusal) (string, tab) {
 	if x.Reason == refusals.ErrNobody.Error() {
 		return "Check the spelling, in which capitals count, or add a client with this name.", settings
 	}
+	if strings.HasPrefix(x.Reason, refusals.NoSuchOrg) {
+		return "Correct the organisation's id in the client, or create an organisation with that id.", settings
+	}
 	switch refusals.RefusalClass(x.Class) {
 	case refusal.NoTLS:
 		return "Turn TLS on in the client, as with mqtts:// or WiFiClientSecure. There is no port without it.", settings

@@ -33,7 +33,8 @@ type portTLS struct {
 	mqttTickets  tickets
 	httpsTickets tickets
 	moreNames    func() []string // of other machines, which show the same certificate
-	onChange     []func()        // these pass new certificates and ticket keys to other processes; added before Run
+	orgNames     orgNames
+	onChange     []func() // these pass new certificates and ticket keys to other processes; added before Run
 
 	renewing     sync.Mutex // one renewal of the server's certificate at a time; guards rootsWritten
 	rootsWritten []byte
@@ -79,7 +80,7 @@ func certificateNames(c config.Config, more []string) (hosts []string, ips []net
 func (p *portTLS) renewCertificate(ctx context.Context) error {
 	p.renewing.Lock()
 	defer p.renewing.Unlock()
-	hosts, ips := certificateNames(p.config, p.moreNames())
+	hosts, ips := certificateNames(p.config, slices.Concat(p.moreNames(), p.orgNames.all()))
 	cert, err := p.ca.ServerCertificate(ctx, hosts, ips)
 	if err != nil {
 		return fmt.Errorf("server certificate: %w", err)

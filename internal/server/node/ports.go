@@ -22,6 +22,7 @@ func (n *Node) listenHTTPS(ctx context.Context) error {
 		return err
 	}
 	https := n.tls.forPort(&n.tls.httpsTickets, names, n.tls.certificates.Protocols("h2", "http/1.1")...)
+	https.GetCertificate = n.tls.webCertificate
 	https.VerifyConnection = n.tls.verifyWebClient
 	raw := n.httpsListener
 	if raw == nil {

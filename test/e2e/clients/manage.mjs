@@ -66,7 +66,11 @@ const tests = {
     device.addLog("hot", 1, "aGVsbG8=");
     const codes = [];
     for (let i = 0; i < 3; i++) codes.push((await device.answers.next("an answer to a report")).rc);
+    const places = new Queue();
+    device.on("locationUpdate", (l) => places.push(l));
     report("reports", codes);
+    const place = await places.next("a location from the API");
+    report("located", [place.longitude, place.latitude]);
     await event(process.stdin.resume(), "data");
     device.clearErrorCodes();
     device.clearLogs();

@@ -4,8 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"testing"
 )
 
@@ -85,6 +83,8 @@ func TestManagedDevice(t *testing.T) {
 	if len(noted.Log) != 1 || noted.Log[0].Message != "hot" || string(noted.Log[0].Data) != "hello" || len(noted.ErrorCodes) != 1 || noted.ErrorCodes[0].Code != 7 {
 		t.Errorf("diagnostics are %+v", noted)
 	}
+	o.call(t, http.MethodPut, o.path("/devices/sensor/one/location"), map[string]float64{"longitude": 13, "latitude": 55.5}, nil)
+	same(t, "located", compact(t, d.next("located")), "[13,55.5]")
 	if _, err := fmt.Fprintln(d.input, "go on"); err != nil {
 		t.Fatal(err)
 	}
@@ -114,12 +114,8 @@ func TestManagedGateway(t *testing.T) {
 
 func TestManagementREST(t *testing.T) {
 	t.Parallel()
-	const domain = "iot.localhost" // as in TestWatsonREST
-	file := filepath.Join(t.TempDir(), "config.yaml")
-	if err := os.WriteFile(file, []byte("domain: "+domain+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	s := start(t, "--config", file)
+	const domain = "localhost" // the default, for which Node accepts no wildcard
+	s := start(t)
 	o := s.org(t, "iot-2")
 	const want = `[0,[true],"device/reboot",1,true,404]`
 	node(t, s, map[string]any{"test": "rest", "domain": domain, "org": o.id, "device": o.sensors(t, "one")[0], "app": o.app(t, "rest")}, "-r", "./point.cjs", "manage.mjs").

@@ -68,6 +68,43 @@ func TestAWS(t *testing.T) {
 	r.follow("docs/guides/aws.md")
 }
 
+func TestWatson(t *testing.T) {
+	testtool.Need(t, "mosquitto_pub", "curl", "jq")
+	r := newReader(t)
+	r.withServer()
+	r.save("ca.pem", r.read("data/ca.pem"))
+	r.standIn("https://mq.example.com/", "https://localhost:"+r.https+"/")
+	publish := func(client, token, topic string) string {
+		return "mosquitto_pub -h localhost -p " + r.mqtt + " --cafile ca.pem -u use-token-auth -q 1 -m '{\"kwh\": 7.25}'" +
+			" -i " + client + " -P " + token + " -t " + topic
+	}
+	direct := publish("d:kxlbq4:meter:m-2", "Zr5nB8ty3Hd6", "iot-2/evt/reading/fmt/json")
+	if _, err := r.try(direct); err == nil {
+		t.Fatal("a device connected before its organisation existed")
+	}
+	for _, command := range []string{"keepmq server refusals", "keepmq explain refusals 2>&1"} {
+		if !eventually(func() bool { return strings.Contains(r.run(command), "keepmq org create NAME --id kxlbq4") }) {
+			t.Errorf("%s does not name the missing organisation:\n%s", command, r.run(command))
+		}
+	}
+
+	r.follow("docs/guides/watson.md")
+	r.run(direct)
+	r.run(publish("g:kxlbq4:box:b-1", "Kp7vQ2xw9Lm4", "iot-2/type/meter/id/unknown/evt/reading/fmt/json"))
+	for _, device := range []string{"meter:m-2", "meter:unknown"} {
+		recorded := func() bool {
+			out, _ := r.try("keepmq history list " + device)
+			return strings.Contains(out, "7.25")
+		}
+		if !eventually(recorded) {
+			t.Errorf("the reading of %s never arrived", device)
+		}
+	}
+	if _, err := r.try(publish("g:kxlbq4:box:b-1", "Kp7vQ2xw9Lm4", "iot-2/type/meter/id/m-2/evt/reading/fmt/json")); err == nil {
+		t.Error("the gateway published for a device that is not attached to it")
+	}
+}
+
 func TestTutorial(t *testing.T) {
 	testtool.Need(t, "mosquitto_pub")
 	r := newReader(t)

@@ -2,6 +2,8 @@ package watson
 
 import (
 	"context"
+	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -70,17 +72,15 @@ func (s *server) accessControl(_ context.Context, c *compat.Call) (any, error) {
 }
 
 func (s *server) listDeviceRights(ctx context.Context, c *compat.Call) (any, error) {
-	p, err := pageOf(c, []string{"typeId,deviceId"})
+	p, f, err := readDeviceList(c, devices.DeviceFilter{})
 	if err != nil {
 		return nil, err
 	}
-	all, next, err := s.Registry.Devices.Devices(ctx, c.Actor, c.Org, devices.DeviceFilter{}, p.Page)
+	all, next, err := s.Registry.Devices.Devices(ctx, c.Actor, c.Org, f, p.Page)
 	if err != nil {
 		return nil, err
 	}
-	return newList(p, all, next, rightsOfDevice, func() (int64, error) {
-		return s.Registry.Devices.CountDevices(ctx, c.Actor, c.Org, devices.DeviceFilter{})
-	})
+	return newList(p, all, next, rightsOfDevice, func() (int64, error) { return s.Registry.Devices.CountDevices(ctx, c.Actor, c.Org, f) })
 }
 
 // client returns the device that the client identifier in the path names.
@@ -107,31 +107,35 @@ func (s *server) getDeviceRights(ctx context.Context, c *compat.Call) (any, erro
 	return r, err
 }
 
-// updateDeviceRights blocks a device or lets it in again, and gives a gateway a role.
+// A rightsChange changes who may be a device, and its properties.
+type rightsChange struct {
+	deviceChange
+	Status *int     `json:"status"` // hides that of deviceChange
+	In     []string `json:"groups"`
+	rights
+}
+
+// updateDeviceRights blocks a device or lets it in again, gives a gateway a role, and changes properties.
 func (s *server) updateDeviceRights(ctx context.Context, c *compat.Call) (any, error) {
-	var in struct {
-		Status *int      `json:"status"`
-		Roles  roleNames `json:"roles"`
-	}
+	var in rightsChange
 	if err := c.Read(&in); err != nil {
 		return nil, err
 	}
 	d, err := s.client(ctx, c)
-	if err == nil && len(in.Roles) > 0 {
-		err = checkRole(d, in.Roles)
-	}
 	if err != nil {
 		return nil, err
 	}
-	if in.Status != nil {
-		off, err := disabled(*in.Status)
-		if err != nil {
+	if err := s.checkRightsChange(ctx, c, d, in); err != nil {
+		return nil, err
+	}
+	if !reflect.ValueOf(in.deviceChange).IsZero() {
+		if _, err := s.changeDevice(ctx, c, deviceName{d.Type, d.ID}, in.deviceChange); err != nil {
 			return nil, err
 		}
-		if off != d.Disabled {
-			if err := s.Registry.Devices.SetDeviceDisabled(ctx, c.Actor, c.Org, d.Type, d.ID, off); err != nil {
-				return nil, err
-			}
+	}
+	if in.Status != nil && *in.Status != stateOf(d.Disabled) {
+		if err := s.Registry.Devices.SetDeviceDisabled(ctx, c.Actor, c.Org, d.Type, d.ID, *in.Status == blocked); err != nil {
+			return nil, err
 		}
 	}
 	if len(in.Roles) > 0 {
@@ -140,6 +144,48 @@ func (s *server) updateDeviceRights(ctx context.Context, c *compat.Call) (any, e
 		}
 	}
 	return s.getDeviceRights(ctx, c)
+}
+
+// checkRightsChange refuses what cannot be honoured, before anything is changed.
+func (s *server) checkRightsChange(ctx context.Context, c *compat.Call, d records.Device, in rightsChange) error {
+	if in.Status != nil {
+		if _, err := disabled(*in.Status); err != nil {
+			return err
+		}
+	}
+	if len(in.Roles) > 0 {
+		if err := checkRole(d, in.Roles); err != nil {
+			return err
+		}
+	}
+	if err := checkOwnGroup(d, in.Groups); err != nil {
+		return err
+	}
+	if in.In == nil {
+		return nil
+	}
+	groups, err := s.Registry.Devices.GroupsOf(ctx, c.Actor, d)
+	if err != nil {
+		return err
+	}
+	if !slices.Equal(slices.Sorted(slices.Values(groups)), slices.Sorted(slices.Values(in.In))) {
+		return errs.E(errs.Invalid, "groups cannot be changed here; use bulk/devices/GROUP/add and remove")
+	}
+	return nil
+}
+
+// checkOwnGroup refuses a rolesToGroups that would let d act for other devices than those that are attached to it.
+func checkOwnGroup(d records.Device, rolesToGroups map[string][]string) error {
+	own := devices.GatewayGroup(d)
+	for _, groups := range rolesToGroups {
+		if d.Class != records.ClassGateway {
+			return errs.E(errs.Invalid, "rolesToGroups is only for gateways")
+		}
+		if slices.ContainsFunc(groups, func(group string) bool { return group != own }) {
+			return errs.E(errs.Invalid, "rolesToGroups: a gateway acts only for its own group; add the devices with bulk/devices/%s/add", own)
+		}
+	}
+	return nil
 }
 
 func checkRole(d records.Device, roles roleNames) error {
@@ -176,14 +222,15 @@ func (s *server) getDeviceRoles(ctx context.Context, c *compat.Call) (any, error
 }
 
 func (s *server) updateDeviceRoles(ctx context.Context, c *compat.Call) (any, error) {
-	var in struct {
-		Roles roleNames `json:"roles"`
-	}
+	var in rights
 	if err := c.Read(&in); err != nil {
 		return nil, err
 	}
 	d, err := s.client(ctx, c)
 	if err != nil {
+		return nil, err
+	}
+	if err := checkOwnGroup(d, in.Groups); err != nil {
 		return nil, err
 	}
 	if err := s.giveRole(ctx, c, d, in.Roles); err != nil {

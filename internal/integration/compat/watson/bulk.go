@@ -4,10 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/integration/compat"
 )
 
@@ -57,11 +59,54 @@ func partial(c *compat.Call, all []bulkResult) (any, error) {
 	return all, nil
 }
 
+// A templateCache reads each device type of a request once.
+type templateCache struct {
+	devices *devices.Service
+	types   map[string]templateResult
+}
+
+type templateResult struct {
+	typ records.DeviceType
+	err error
+}
+
+func (t templateCache) get(ctx context.Context, c *compat.Call, id string) (records.DeviceType, error) {
+	result, known := t.types[id]
+	if !known {
+		result.typ, result.err = t.devices.Template(ctx, c.Actor, c.Org, id)
+		t.types[id] = result
+	}
+	return result.typ, result.err
+}
+
+// gatewaysFirst returns the indexes of a list, with the devices that name a gateway last, so that it may be in the same list.
+func gatewaysFirst(all []newDevice) []int {
+	var unattached, attached []int
+	for i, x := range all {
+		if x.GatewayID == "" {
+			unattached = append(unattached, i)
+		} else {
+			attached = append(attached, i)
+		}
+	}
+	return append(unattached, attached...)
+}
+
 func (s *server) addDevices(ctx context.Context, c *compat.Call, in bulk[newDevice]) (any, error) {
 	out, want, place, at := make([]bulkResult, len(in)), []devices.NewDevice{}, []int{}, make([]*location, len(in))
-	for i, x := range in {
+	templates := templateCache{s.Registry.Devices, map[string]templateResult{}}
+	for _, i := range gatewaysFirst(in) {
+		x := in[i]
 		out[i].deviceName = deviceName{x.Type, x.ID}
-		d, token, err := x.device(c.Org)
+		template, err := templates.get(ctx, c, x.Type)
+		if code := errs.CodeOf(err); code == errs.NotFound || code == errs.Invalid {
+			out[i].Message = errs.Message(err)
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		d, token, err := x.device(template)
 		if err == nil {
 			at[i], err = x.place()
 		}
@@ -108,6 +153,10 @@ func each[T any](ctx context.Context, c *compat.Call, in []T, name func(T) devic
 // removeDevices deletes devices. One that is not there, or not for this caller, counts
 // as deleted.
 func (s *server) removeDevices(ctx context.Context, c *compat.Call, in bulk[deviceName]) (any, error) {
+	// The Python SDK takes only 200 for a success, and those for Node and Java only 201.
+	if strings.HasPrefix(c.Request.UserAgent(), "python-requests/") {
+		c.Status = http.StatusOK
+	}
 	return each(ctx, c, in, func(d deviceName) deviceName { return d }, func(d deviceName) error {
 		err := s.Registry.Devices.DeleteDevice(ctx, c.Actor, c.Org, d.Type, d.ID)
 		if errs.CodeOf(err) == errs.NotFound {
@@ -127,7 +176,7 @@ func (s *server) updateDevices(ctx context.Context, c *compat.Call) (any, error)
 		return nil, err
 	}
 	return each(ctx, c, in, func(x change) deviceName { return x.deviceName }, func(x change) error {
-		_, err := s.Registry.Devices.DescribeDevice(ctx, c.Actor, c.Org, x.Type, x.ID, x.details())
+		_, err := s.changeDevice(ctx, c, x.deviceName, x.deviceChange)
 		return err
 	})
 }

@@ -1,9 +1,11 @@
 package watson
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -23,6 +25,9 @@ type device struct {
 	Metadata   json.RawMessage    `json:"metadata"`
 	Extensions json.RawMessage    `json:"extensions,omitempty"`
 	Refs       refs               `json:"refs"`
+
+	GatewayType string `json:"gatewayTypeId,omitempty"`
+	GatewayID   string `json:"gatewayId,omitempty"`
 
 	Registration registration `json:"registration"`
 	Status       deviceStatus `json:"status"`
@@ -62,6 +67,7 @@ func deviceOf(d records.Device) device {
 	out := device{Client: clientID(d), Type: d.Type, ID: d.ID, Info: d.Info, Metadata: object(d.Metadata),
 		Refs: refs{Location: at + "/location", Management: at + "/mgmt"}, Registration: registration{Date: utc(d.Created)}}
 	out.Refs.Diag.Errors, out.Refs.Diag.Logs = at+"/diag/errorCodes", at+"/diag/logs"
+	out.GatewayType, out.GatewayID, _ = strings.Cut(d.Gateway, ":")
 	if d.Extensions != "" {
 		out.Extensions = object(d.Extensions)
 	}
@@ -93,7 +99,7 @@ func clientID(d records.Device) string {
 
 // listDevices lists devices of all types.
 func (s *server) listDevices(ctx context.Context, c *compat.Call) (any, error) {
-	return s.devices(ctx, c, devices.DeviceFilter{Type: c.Query("typeId")}, "typeId")
+	return s.devices(ctx, c, devices.DeviceFilter{})
 }
 
 func (s *server) listDevicesOfType(ctx context.Context, c *compat.Call) (any, error) {
@@ -115,13 +121,8 @@ func (s *server) listAttached(ctx context.Context, c *compat.Call) (any, error) 
 	return s.devices(ctx, c, devices.DeviceFilter{Gateway: g.Type + ":" + g.ID})
 }
 
-func (s *server) devices(ctx context.Context, c *compat.Call, f devices.DeviceFilter, filters ...string) (any, error) {
-	sorts := []string{"typeId,deviceId", "typeId"}
-	if f.Type != "" {
-		sorts = append(sorts, "deviceId")
-	}
-	f.ID, f.Info = c.Query("deviceId"), infoOf(c)
-	p, err := pageOf(c, sorts, append(append(filters, "deviceId"), infoFilters...)...)
+func (s *server) devices(ctx context.Context, c *compat.Call, f devices.DeviceFilter) (any, error) {
+	p, f, err := readDeviceList(c, f)
 	if err != nil {
 		return nil, err
 	}
@@ -140,6 +141,10 @@ type newDevice struct {
 	Info     json.RawMessage `json:"deviceInfo"`
 	Metadata json.RawMessage `json:"metadata"`
 	Location json.RawMessage `json:"location"`
+
+	Extensions  json.RawMessage `json:"extensions"`
+	GatewayType string          `json:"gatewayTypeId"`
+	GatewayID   string          `json:"gatewayId"`
 }
 
 // place returns where it is, if that is said.
@@ -151,15 +156,28 @@ func (n newDevice) place() (*location, error) {
 	return &l, err
 }
 
-// device returns what is to be made, and with which token.
-func (n newDevice) device(org auth.OrgID) (records.Device, secret.String, error) {
-	d := records.Device{Org: org, Type: n.Type, ID: n.ID, Details: records.Details{Metadata: string(given(n.Metadata))}}
-	return d, secret.New(n.Token), readInfo(n.Info, &d.Info)
+// device returns what is to be made, and with which token. It has the platform's defaults: a gateway is
+// privileged, and the device's type gives the metadata and the fields of deviceInfo that the device lacks.
+func (n newDevice) device(template records.DeviceType) (records.Device, secret.String, error) {
+	d := records.Device{Org: template.Org, Type: n.Type, ID: n.ID, Registers: template.Class == records.ClassGateway}
+	d.Info = template.Info
+	d.Metadata = cmp.Or(string(given(n.Metadata)), template.Metadata)
+	d.Extensions = string(given(n.Extensions))
+	err := readInfo(n.Info, &d.Info)
+	if err != nil {
+		return d, secret.String{}, err
+	}
+	d.Gateway, err = gatewayName(n.GatewayType, n.GatewayID)
+	return d, secret.New(n.Token), err
 }
 
 func (s *server) createDevice(ctx context.Context, c *compat.Call, in newDevice) (any, error) {
 	in.Type = c.Path("type")
-	d, token, err := in.device(c.Org)
+	template, err := s.Registry.Devices.Template(ctx, c.Actor, c.Org, in.Type)
+	if err != nil {
+		return nil, err
+	}
+	d, token, err := in.device(template)
 	if err != nil {
 		return nil, err
 	}
@@ -206,6 +224,10 @@ type deviceChange struct {
 		} `json:"alert"`
 	} `json:"status"`
 
+	GatewayType *string `json:"gatewayTypeId"` // empty with GatewayID: it is detached
+	GatewayID   *string `json:"gatewayId"`
+	Token       string  `json:"authToken"` // refused
+
 	AdoptMetadata bool `json:"adoptMetadata"` // ours, not Watson's
 }
 
@@ -215,8 +237,61 @@ func (x deviceChange) details() records.DetailsChange {
 }
 
 func (s *server) updateDevice(ctx context.Context, c *compat.Call, in deviceChange) (any, error) {
-	d, err := s.Registry.Devices.DescribeDevice(ctx, c.Actor, c.Org, c.Path("type"), c.Path("device"), in.details())
+	d, err := s.changeDevice(ctx, c, deviceName{c.Path("type"), c.Path("device")}, in)
 	return reply(d, err, deviceOf)
+}
+
+// changeDevice makes all of a change, or none of it.
+func (s *server) changeDevice(ctx context.Context, c *compat.Call, name deviceName, x deviceChange) (records.Device, error) {
+	if x.Token != "" {
+		return records.Device{}, errs.E(errs.Invalid, "authToken cannot be changed here; use keepmq device rotate")
+	}
+	if x.GatewayType == nil && x.GatewayID == nil {
+		return s.Registry.Devices.DescribeDevice(ctx, c.Actor, c.Org, name.Type, name.ID, x.details())
+	}
+	var typ, id string
+	set(&typ, x.GatewayType)
+	set(&id, x.GatewayID)
+	gateway, err := gatewayName(typ, id)
+	if err != nil {
+		return records.Device{}, err
+	}
+	d, err := s.Registry.Devices.Device(ctx, c.Actor, c.Org, name.Type, name.ID)
+	if err != nil {
+		return d, err
+	}
+	if d.Gateway == gateway { // scripts send back what they have read, which takes no right to the gateway
+		return s.Registry.Devices.DescribeDevice(ctx, c.Actor, c.Org, name.Type, name.ID, x.details())
+	}
+	err = s.Registry.Atomically(ctx, c.Actor, c.Org, func(ctx context.Context) error {
+		if _, err := s.Registry.Devices.DescribeDevice(ctx, c.Actor, c.Org, name.Type, name.ID, x.details()); err != nil {
+			return err
+		}
+		return s.Registry.Devices.SetDeviceGateway(ctx, c.Actor, c.Org, name.Type, name.ID, gateway)
+	})
+	if err != nil {
+		return d, err
+	}
+	changed, err := s.Registry.Devices.Device(ctx, c.Actor, c.Org, name.Type, name.ID)
+	if errs.CodeOf(err) == errs.NotFound { // it has left the caller's groups
+		d.Gateway = gateway
+		return d, nil
+	}
+	return changed, err
+}
+
+// gatewayName returns "type:id" of a gateway, or "" for none.
+func gatewayName(typ, id string) (string, error) {
+	if typ == "" && id == "" {
+		return "", nil
+	}
+	if typ == "" || id == "" {
+		return "", errs.E(errs.Invalid, "gatewayTypeId and gatewayId must be given together")
+	}
+	if err := auth.CheckName("gatewayTypeId", typ); err != nil {
+		return "", err
+	}
+	return typ + ":" + id, nil
 }
 
 func (s *server) deleteDevice(ctx context.Context, c *compat.Call) (any, error) {

@@ -96,7 +96,7 @@ func TestBookmarks(t *testing.T) {
 			t.Errorf("%s: saw %d of %d", path, len(seen), want)
 		}
 	}
-	for _, query := range []string{"_limit=0", "_limit=x", "_bookmark=x", "_bookmark=9.x", "_sort=-deviceId", "metadata.a=x"} {
+	for _, query := range []string{"_limit=0", "_limit=x", "_bookmark=x", "_bookmark=9.x", "_sort=-typeId,deviceId", "_sort=metadata.a", "metadata.a=", "gatewayId=", "extensions.a=x"} {
 		f.ask(t, who, "GET", "/bulk/devices?"+query, nil).is(t, 400)
 	}
 }

@@ -2,7 +2,6 @@ package watson
 
 import (
 	"context"
-	"encoding/base64"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/device/mgmt"
@@ -13,13 +12,13 @@ type logEntry struct {
 	ID       string    `json:"id"`
 	Message  string    `json:"message"`
 	Severity int       `json:"severity"`
-	Data     string    `json:"data"` // in base64
+	Data     string    `json:"data"` // as it was sent
 	Time     time.Time `json:"timestamp"`
 	deviceName
 }
 
 func logEntryOf(d mgmt.Name, e mgmt.LogEntry) logEntry {
-	return logEntry{ID: e.ID, Message: e.Message, Severity: e.Severity, Data: base64.StdEncoding.EncodeToString(e.Data), Time: utc(e.Logged),
+	return logEntry{ID: e.ID, Message: e.Message, Severity: e.Severity, Data: e.DataText(), Time: utc(e.Logged),
 		deviceName: deviceName{d.Type, d.ID}}
 }
 
@@ -45,11 +44,9 @@ func (s *server) addLog(ctx context.Context, c *compat.Call) (any, error) {
 	if err := c.Read(&in); err != nil {
 		return nil, err
 	}
-	data, err := base64.StdEncoding.DecodeString(in.Data)
-	if err != nil {
-		data = []byte(in.Data) // some clients send it as it is
-	}
-	e, err := s.Manage.AddLog(ctx, c.Actor, nameOf(c), mgmt.LogEntry{Message: in.Message, Severity: in.Severity, Data: data, Logged: in.Time.Time})
+	e := mgmt.LogEntry{Message: in.Message, Severity: in.Severity, Logged: in.Time.Time}
+	e.SetData(in.Data)
+	e, err := s.Manage.AddLog(ctx, c.Actor, nameOf(c), e)
 	if err != nil {
 		return nil, err
 	}

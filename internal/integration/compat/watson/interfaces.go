@@ -101,7 +101,7 @@ type item struct {
 	File        string            `json:"schemaFileName,omitempty"`
 	ContentType string            `json:"contentType,omitempty"`
 	Schema      string            `json:"schemaId,omitempty"`
-	Alias       string            `json:"alias,omitempty"`
+	Alias       *string           `json:"alias,omitempty"`
 	Logical     string            `json:"logicalInterfaceId,omitempty"`
 	Condition   string            `json:"condition,omitempty"`
 	When        *twin.When        `json:"notificationStrategy,omitempty"`
@@ -113,7 +113,7 @@ func itemOf(k twin.Kind, i twin.Item, active bool) item {
 	if !active {
 		from += "/draft"
 	}
-	out := item{made: madeOf(i.Made, active), Schema: i.Schema, Alias: i.Alias, Logical: i.Interface, Condition: i.Condition}
+	out := item{made: madeOf(i.Made, active), Schema: i.Schema, Logical: i.Interface, Condition: i.Condition}
 	out.ID, out.Name, out.Description = i.ID, i.Name, &i.Description
 	at := from + places[k] + "/" + i.ID
 	switch k {
@@ -123,6 +123,7 @@ func itemOf(k twin.Kind, i twin.Item, active bool) item {
 	case twin.EventType:
 		out.Refs = map[string]string{"schema": from + "/schemas/" + i.Schema}
 	case twin.Logical:
+		out.Alias = &i.Alias // the Python SDK reads it even if there is none
 		out.Refs = map[string]string{"schema": from + "/schemas/" + i.Schema, "rules": at + "/rules"}
 	case twin.Physical:
 		out.Refs = map[string]string{"events": at + "/events"}
@@ -145,7 +146,7 @@ var itemOrders = map[string]func(twin.Item) string{
 // sortable is a format of times in which the earlier comes first.
 const sortable = "2006-01-02T15:04:05.000000"
 
-// listItems lists a page of parts; rules come all together, which are few.
+// listItems lists a page of parts. Rules come as a plain list, unless those of all interfaces are asked for with _limit, as the Python SDK does.
 func (s *server) listItems(k twin.Kind, active bool) func(context.Context, *compat.Call) (any, error) {
 	return func(ctx context.Context, c *compat.Call) (any, error) {
 		sorts := []string{"id"}
@@ -158,7 +159,8 @@ func (s *server) listItems(k twin.Kind, active bool) func(context.Context, *comp
 		}
 		q := twin.Query{Active: active, Name: c.Query("name"), Parent: c.Path("parent"), After: p.After, Limit: first(p.Limit, usualPage) + 1}
 		sorted := c.Query("_sort") != "" && c.Query("_sort") != "id" || c.Query("schemaId") != ""
-		if k == twin.Rule || sorted {
+		plain := k == twin.Rule && (q.Parent != "" || c.Query("_limit") == "")
+		if plain || sorted {
 			q.After, q.Limit = "", twin.MaxItems
 		}
 		if q.Parent != "" {
@@ -171,7 +173,7 @@ func (s *server) listItems(k twin.Kind, active bool) func(context.Context, *comp
 			return nil, err
 		}
 		convert := func(i twin.Item) item { return itemOf(k, i, active) }
-		if k == twin.Rule {
+		if plain {
 			out := make([]item, len(all))
 			for i, x := range all {
 				out[i] = convert(x)

@@ -67,10 +67,11 @@ func (s *server) getKey(ctx context.Context, c *compat.Call) (any, error) {
 	return reply(a, err, keyOf)
 }
 
-// updateKey blocks an API key, or lets it in again.
+// updateKey blocks an API key or lets it in again, and changes its rights if they are given.
 func (s *server) updateKey(ctx context.Context, c *compat.Call) (any, error) {
 	var in struct {
 		Status *int `json:"status"`
+		rights
 	}
 	if err := c.Read(&in); err != nil {
 		return nil, err
@@ -81,6 +82,11 @@ func (s *server) updateKey(ctx context.Context, c *compat.Call) (any, error) {
 			return nil, err
 		}
 		if err := s.Registry.Applications.SetApplicationDisabled(ctx, c.Actor, c.Org, c.Path("key"), off); err != nil {
+			return nil, err
+		}
+	}
+	if len(in.Roles) > 0 || in.Groups != nil {
+		if _, err := s.updateKeyRoles(ctx, c, in.rights); err != nil {
 			return nil, err
 		}
 	}

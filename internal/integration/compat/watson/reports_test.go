@@ -57,7 +57,7 @@ func TestDiagnostics(t *testing.T) {
 	f.ask(t, who, "POST", logs, `{"message":"x","severity":3}`).is(t, 400)
 	var all []logEntry
 	f.ask(t, who, "GET", logs, nil).is(t, 200).into(t, &all)
-	if len(all) != 2 || all[1].Message != "hot" || all[1].Data != "AAE=" || all[1].Severity != 2 || all[1].Time.Year() != 2020 || all[0].Data != "bm90IGJhc2U2NA==" {
+	if len(all) != 2 || all[1].Message != "hot" || all[1].Data != "AAE=" || all[1].Severity != 2 || all[1].Time.Year() != 2020 || all[0].Data != "not base64" {
 		t.Fatalf("log: %+v", all)
 	}
 	f.ask(t, who, "GET", logs+"/"+all[1].ID, nil).is(t, 200)

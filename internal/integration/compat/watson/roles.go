@@ -31,9 +31,12 @@ func (r *roleNames) UnmarshalJSON(b []byte) error {
 	for _, x := range all {
 		var name string
 		if json.Unmarshal(x, &name) != nil {
-			var o role
+			o := role{Status: active}
 			if err := json.Unmarshal(x, &o); err != nil {
 				return err
+			}
+			if o.Status != active {
+				return errs.E(errs.Invalid, "roleStatus must be %d, because a role cannot be suspended; to block a client, set its status to %d", active, blocked)
 			}
 			name = o.ID
 		}

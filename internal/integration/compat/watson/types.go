@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -44,11 +45,15 @@ func later(a, b time.Time) time.Time {
 }
 
 func (s *server) listTypes(ctx context.Context, c *compat.Call) (any, error) {
-	p, err := pageOf(c, []string{"id"}, append([]string{"id", "classId"}, infoFilters...)...)
+	metadata, names, err := readMetadataFilter(c)
 	if err != nil {
 		return nil, err
 	}
-	f := devices.TypeFilter{ID: c.Query("id"), Class: c.Query("classId"), Info: infoOf(c)}
+	p, err := pageOf(c, []string{"id", "-id"}, slices.Concat([]string{"id", "classId"}, infoFilters, names)...)
+	if err != nil {
+		return nil, err
+	}
+	f := devices.TypeFilter{ID: c.Query("id"), Class: c.Query("classId"), Info: infoOf(c), Metadata: metadata, Descending: c.Query("_sort") == "-id"}
 	all, next, err := s.Registry.Devices.DeviceTypes(ctx, c.Actor, c.Org, f, p.Page)
 	if err != nil {
 		return nil, err
@@ -112,6 +117,15 @@ func readInfo(from json.RawMessage, to *records.DeviceInfo) error {
 }
 
 func (s *server) updateType(ctx context.Context, c *compat.Call, in typeChange) (any, error) {
+	if in.Class != "" {
+		t, err := s.Registry.Devices.DeviceType(ctx, c.Actor, c.Org, c.Path("type"))
+		if err != nil {
+			return nil, err
+		}
+		if t.Class != in.Class {
+			return nil, errs.E(errs.Invalid, "classId cannot be changed; create another type")
+		}
+	}
 	t, err := s.Registry.Devices.DescribeDeviceType(ctx, c.Actor, c.Org, c.Path("type"),
 		records.DetailsChange{Description: in.Description, Info: given(in.Info), Metadata: given(in.Metadata)})
 	if err != nil {

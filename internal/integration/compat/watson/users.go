@@ -91,11 +91,23 @@ func (s *server) updateUser(ctx context.Context, c *compat.Call) (any, error) {
 	var in struct {
 		Status  *int       `json:"status"`
 		Expires *time.Time `json:"expiresAt"`
+		rights
 	}
 	if err := c.Read(&in); err != nil {
 		return nil, err
 	}
 	change := members.MemberChange{Expires: in.Expires}
+	if len(in.Roles) > 0 || in.Groups != nil {
+		m, err := s.Registry.Members.Member(ctx, c.Actor, c.Org, c.Path("user"))
+		if err != nil {
+			return nil, err
+		}
+		role, limited, groups, err := in.read(m.Role, m.Limited, m.Groups)
+		if err != nil {
+			return nil, err
+		}
+		change.Role, change.Limited, change.Groups = &role, &limited, &groups
+	}
 	if in.Status != nil {
 		off, err := disabled(*in.Status)
 		if err != nil {
