@@ -226,7 +226,7 @@ type deviceChange struct {
 
 	GatewayType *string `json:"gatewayTypeId"` // empty with GatewayID: it is detached
 	GatewayID   *string `json:"gatewayId"`
-	Token       string  `json:"authToken"` // refused
+	Token       string  `json:"authToken"` // only the present one
 
 	AdoptMetadata bool `json:"adoptMetadata"` // ours, not Watson's
 }
@@ -243,8 +243,8 @@ func (s *server) updateDevice(ctx context.Context, c *compat.Call, in deviceChan
 
 // changeDevice makes all of a change, or none of it.
 func (s *server) changeDevice(ctx context.Context, c *compat.Call, name deviceName, x deviceChange) (records.Device, error) {
-	if x.Token != "" {
-		return records.Device{}, errs.E(errs.Invalid, "authToken cannot be changed here; use keepmq device rotate")
+	if err := s.checkSameToken(ctx, c, name, x.Token); err != nil {
+		return records.Device{}, err
 	}
 	if x.GatewayType == nil && x.GatewayID == nil {
 		return s.Registry.Devices.DescribeDevice(ctx, c.Actor, c.Org, name.Type, name.ID, x.details())
@@ -278,6 +278,19 @@ func (s *server) changeDevice(ctx context.Context, c *compat.Call, name deviceNa
 		return d, nil
 	}
 	return changed, err
+}
+
+// checkSameToken refuses an update that would change a device's token. A script may send back what it has registered.
+func (s *server) checkSameToken(ctx context.Context, c *compat.Call, name deviceName, token string) error {
+	if token == "" {
+		return nil
+	}
+	device := records.DeviceName{Type: name.Type, ID: name.ID}
+	same, err := s.Registry.Credentials.IsDeviceToken(ctx, c.Actor, c.Org, device, secret.New(token))
+	if err != nil || same {
+		return err
+	}
+	return errs.E(errs.Invalid, "authToken cannot be changed here; use keepmq device rotate")
 }
 
 // gatewayName returns "type:id" of a gateway, or "" for none.

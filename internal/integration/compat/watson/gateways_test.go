@@ -130,6 +130,8 @@ func TestWhatDecidesDeliveryIsNotIgnored(t *testing.T) {
 	if !f.stored(t, "box", "b1").Registers {
 		t.Error("a refused request has changed the role")
 	}
+	registered := f.ask(t, who, "POST", "/device/types/meter/devices", `{"deviceId":"echo"}`).is(t, 201).body
+	f.ask(t, who, "PUT", "/device/types/meter/devices/echo", registered).is(t, 200) // with its own authToken
 	f.ask(t, who, "PUT", b1, f.ask(t, who, "GET", b1, nil).is(t, 200).body).is(t, 200)
 	f.ask(t, who, "PUT", b1, `{"metadata":{"a":1},`+standard+`,"rolesToGroups":{"PD_STANDARD_GW_DEVICE":["gw_def_res_grp:ours00:box:b1"]}}`).is(t, 200)
 	if d := f.stored(t, "box", "b1"); d.Registers || d.Metadata != `{"a":1}` {
