@@ -72,7 +72,7 @@ func Present(ctx context.Context, r *Service, cl records.Claim) (Presented, erro
 	if err != nil {
 		return Presented{}, err
 	}
-	return p, CheckOutside(ctx, r, cl.Principal.Org, p.OutsideProof)
+	return p, CheckOutside(ctx, r, auth.Ref{Principal: cl.Principal}, p.OutsideProof)
 }
 
 // isOurs reports whether our own authority has signed a certificate. As long as no
@@ -135,8 +135,8 @@ func (r *Service) authoritiesOf(ctx context.Context, org auth.OrgID) ([]ClientAu
 
 // CheckOutside checks that a certificate of an organisation's own authority is still
 // good: the authority is, and has not revoked it.
-func CheckOutside(ctx context.Context, r *Service, org auth.OrgID, p records.OutsideProof) error {
-	all, err := r.authoritiesOf(ctx, org)
+func CheckOutside(ctx context.Context, r *Service, ref auth.Ref, p records.OutsideProof) error {
+	all, err := r.authoritiesOf(ctx, ref.Principal.Org)
 	if err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func CheckOutside(ctx context.Context, r *Service, org auth.OrgID, p records.Out
 	if i < 0 || all[i].revokes(cmp.Or(p.Via, p.Serial)) {
 		return refusals.ErrCertificateBad
 	}
-	if cmp.Or(ca.Identity(p.Identity), ca.IdentityWatson) != all[i].Identity {
+	if cmp.Or(ca.Identity(p.Identity), ca.IdentityWatson) != all[i].Identity && !ref.ForWill {
 		return refusals.ErrCredentialChanged // the certificate may name somebody else now
 	}
 	if p.List == "" {

@@ -25,9 +25,13 @@ import (
 func Admit(ctx context.Context, r *Service, e *Endpoint, l httpauth.Login, v httpauth.Verdict) (isUser bool) {
 	v.Notes = notesFor(l, v)
 	fingerprint := r.fingerprintOf(e, l, v)
+	together := r.checkAlone(e, l) // first: a login that ends meanwhile is in the history
 	earlier, err := r.historyOf(ctx, e, l.Username)
 	if err == nil {
 		err = earlier.followedBy(fingerprint).check()
+	}
+	if err == nil && e.settings.Adopt {
+		err = together
 	}
 	if err == nil && e.settings.Adopt {
 		err = r.adopt(iam.ForOrg(ctx, e.org), e, l, v)

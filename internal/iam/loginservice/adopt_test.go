@@ -167,3 +167,29 @@ func TestDenyingOneFilter(t *testing.T) {
 		}
 	}
 }
+
+func TestClientsOfANameComeAtOnce(t *testing.T) {
+	f := newFleet(t)
+	f.change(loginservice.Change{Adopt: new(true)})
+	passwords := []string{"p1", "p2", "p3"}
+	var arrived, phones sync.WaitGroup
+	arrived.Add(len(passwords))
+	f.service.Handle(func(w http.ResponseWriter, _ *http.Request) {
+		arrived.Done()
+		arrived.Wait()
+		_, _ = io.WriteString(w, logintest.Allow)
+	})
+	for _, password := range passwords {
+		phones.Go(func() {
+			if err := f.verify(iamtest.NameLogin("family", password)); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	phones.Wait()
+	f.service.Handle(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, logintest.Allow) })
+	f.SignsIn(t, iamtest.NameLogin("family", "p1"), "external:plant1:fleet:family")
+	if s := f.status(); s.Adopted != 0 || s.Noted != 1 {
+		t.Errorf("%+v", s)
+	}
+}

@@ -46,6 +46,7 @@ type Service struct {
 
 	endpoints iam.OrgCache[*Endpoint] // a nil Endpoint: the organisation has no service
 	logins    pendingLogins
+	running   runningLogins
 
 	mu    sync.Mutex           // guards gates
 	gates map[auth.OrgID]*gate // they outlast changes of the settings, so that their bounds hold

@@ -4,7 +4,9 @@ import (
 	"context"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strings"
+	"sync"
 
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/loginservice/httpauth"
@@ -60,14 +62,14 @@ func (h loginHistory) check() error {
 	return nil
 }
 
-// fingerprintOf returns keyed hashes that compare equal only within one name of one service.
+// hashOf returns a keyed hash of a part of a login, which compares equal only within one name of one service.
+func (r *Service) hashOf(e *Endpoint, l httpauth.Login, part string) string {
+	mac := r.core.Ring.MAC("registry/login fingerprint/1\x00", fmt.Appendf(nil, "%q %q %q", e.uid, l.Username, part))
+	return hex.EncodeToString(mac[:hashBytes])
+}
+
 func (r *Service) fingerprintOf(e *Endpoint, l httpauth.Login, v httpauth.Verdict) string {
-	var hashes []string
-	for _, part := range []string{l.Password.Reveal(), l.ClientID, v.ACL.Encode()} {
-		mac := r.core.Ring.MAC("registry/login fingerprint/1\x00", fmt.Appendf(nil, "%q %q %q", e.uid, l.Username, part))
-		hashes = append(hashes, hex.EncodeToString(mac[:hashBytes]))
-	}
-	return strings.Join(hashes, ".")
+	return r.hashOf(e, l, l.Password.Reveal()) + "." + r.hashOf(e, l, l.ClientID) + "." + r.hashOf(e, l, v.ACL.Encode())
 }
 
 // historyOf returns what is known of a name's logins so far.
@@ -81,4 +83,42 @@ func (r *Service) historyOf(ctx context.Context, e *Endpoint, user string) (logi
 		return loginHistory{}, err
 	}
 	return stored[0], nil
+}
+
+// runningLogins holds the passwords' hashes of the logins that wait for a verdict or for their adoption.
+// After an outage the clients of a name all come at once, before any of them is in its history.
+type runningLogins struct {
+	mu     sync.Mutex // guards byName
+	byName map[clientKey][]string
+}
+
+// Begin notes that a login runs until end is called, after Admit.
+func Begin(r *Service, e *Endpoint, l httpauth.Login) (end func()) {
+	running, key, password := &r.running, clientKey{e.org, l.Username}, r.hashOf(e, l, l.Password.Reveal())
+	running.mu.Lock()
+	defer running.mu.Unlock()
+	if running.byName == nil {
+		running.byName = map[clientKey][]string{}
+	}
+	running.byName[key] = append(running.byName[key], password)
+	return func() {
+		running.mu.Lock()
+		defer running.mu.Unlock()
+		i := slices.Index(running.byName[key], password)
+		running.byName[key] = slices.Delete(running.byName[key], i, i+1)
+		if len(running.byName[key]) == 0 {
+			delete(running.byName, key)
+		}
+	}
+}
+
+// checkAlone refuses the adoption of a name that is logging in with another password at this moment.
+func (r *Service) checkAlone(e *Endpoint, l httpauth.Login) error {
+	own := r.hashOf(e, l, l.Password.Reveal())
+	r.running.mu.Lock()
+	defer r.running.mu.Unlock()
+	if slices.ContainsFunc(r.running.byName[clientKey{e.org, l.Username}], func(other string) bool { return other != own }) {
+		return obstacle("it was logging in with several passwords at once; if the service accepts only one, its next login adopts it")
+	}
+	return nil
 }

@@ -185,6 +185,9 @@ func (b *builder) provider(roots HomeRoots, v0 bool) {
 	for _, root := range roots {
 		b.allow("current/"+root+"/#", auth.Publish)
 	}
+	for _, root := range roots[1:] { // another user may have the same rule, and a device there
+		b.guard("current/" + root + "/#")
+	}
 	b.allow("device/+", auth.Publish)
 	b.allow("provider/+", auth.Publish)
 	if !v0 {

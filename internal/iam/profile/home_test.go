@@ -235,7 +235,7 @@ func TestParseHomeTopic(t *testing.T) {
 	for s, want := range map[string]profile.HomeTopic{
 		"device/1": {Kind: "device", ID: "1"}, "provider/a b": {Kind: "provider", ID: "a b"}, "leave": {Kind: "leave"}, "announce/ann/x": {Kind: "announce", ID: "ann/x"},
 		"device/device/1": {Prefix: "device/", Kind: "device", ID: "1"}, "device/leave": {Kind: "device", ID: "leave"},
-		"device/": {}, "device": {}, "device/1/2": {}, "xyz789/device/1": {}, "current/x": {}, "/device/1": {}, "x/device/1": {},
+		"device/": {}, "device": {}, "device/1/2": {}, "xyz789/device/1": {}, "desired/x": {}, "/device/1": {}, "x/device/1": {},
 	} {
 		n, err := topic.ParseName(s)
 		if err != nil {

@@ -19,8 +19,8 @@ import (
 // to whom.
 type HomeTopic struct {
 	Prefix string // of the organisation's topics
-	Kind   string // "device", "provider", "announce" or "leave"
-	ID     string // of a device or provider; of an announcement, the topic of its device
+	Kind   string // "device", "provider", "announce", "leave" or "current"
+	ID     string // of a device or provider; of an announcement, the topic of its device; of a value, what follows "current/"
 }
 
 // ParseHomeTopic reads the guarded topic n of org.
@@ -44,7 +44,7 @@ func homeTopic(s string) (t HomeTopic, ok bool) {
 	switch t.Kind {
 	case "device", "provider":
 		return t, t.ID != "" && !strings.Contains(t.ID, "/")
-	case "announce":
+	case "announce", "current":
 		return t, true
 	case "leave":
 		t.ID = ""

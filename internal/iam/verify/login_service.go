@@ -28,6 +28,7 @@ func (r *Service) verifyByService(ctx context.Context, c auth.Credentials, cl re
 		return nil, nil
 	}
 	login := httpauth.Login{Username: cl.Name, Password: cl.Token, ClientID: cl.Client, Peer: c.Remote}
+	defer loginservice.Begin(r.logins, service, login)()
 	verdict, err := loginservice.Ask(ctx, r.logins, service, login)
 	if err != nil {
 		return nil, r.refuseClaim(ctx, cl, err)

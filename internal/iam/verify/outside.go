@@ -27,7 +27,7 @@ func outsideCertificate(p auth.Principal, proof records.OutsideProof, ends time.
 
 // renewOutside checks such a certificate of an open connection. It also records one that an earlier release let in.
 func (r *Service) renewOutside(ctx context.Context, ref auth.Ref, proof records.OutsideProof) error {
-	if err := r.stillTrusted(ctx, ref.Principal, proof); err != nil {
+	if err := r.stillTrusted(ctx, ref, proof); err != nil {
 		return err
 	}
 	c := outsideCertificate(ref.Principal, proof, ref.Expires)

@@ -95,9 +95,10 @@ func (r *Service) present(ctx context.Context, cl records.Claim) (authorities.Pr
 }
 
 // stillTrusted checks that the CA or the registration which let p in is still there.
-func (r *Service) stillTrusted(ctx context.Context, p auth.Principal, proof records.OutsideProof) error {
+func (r *Service) stillTrusted(ctx context.Context, ref auth.Ref, proof records.OutsideProof) error {
+	p := ref.Principal
 	if proof.Identity != records.ByFingerprint {
-		return authorities.CheckOutside(ctx, r.authorities, p.Org, proof)
+		return authorities.CheckOutside(ctx, r.authorities, ref, proof)
 	}
 	holder, err := certificates.RegisteredHolder(ctx, r.certificates, p.Org, proof.By)
 	if err != nil {

@@ -23,11 +23,6 @@ func (k *Keeper) checkClaims(ctx context.Context, t profile.HomeTopic, m *engine
 	if m.From.Kind != auth.User || t.Kind != "device" && t.Kind != "announce" {
 		return nil
 	}
-	ownName := profile.HomeRoots{m.From.ID}
-	claims := slices.DeleteFunc(claimsOf(t.Kind, t.ID, m.Payload), ownName.Cover)
-	if len(claims) == 0 {
-		return nil
-	}
 	before, err := k.retained(ctx, m.Org, m.Topic.String())
 	if err != nil {
 		return err
@@ -35,7 +30,43 @@ func (k *Keeper) checkClaims(ctx context.Context, t profile.HomeTopic, m *engine
 	if before != nil && before.From == m.From && (len(m.Payload) == 0 || bytes.Equal(before.Payload, m.Payload)) {
 		return nil // devices are announced again and again
 	}
-	base := t.Prefix + t.Kind + "/"
+	if err := k.checkName(ctx, t, m); err != nil {
+		return err
+	}
+	ownName := profile.HomeRoots{m.From.ID}
+	claims := slices.DeleteFunc(claimsOf(t.Kind, t.ID, m.Payload), ownName.Cover)
+	if len(claims) == 0 {
+		return nil
+	}
+	return k.checkOthers(ctx, t.Prefix+t.Kind+"/", m, func(id string, payload []byte) error {
+		if name, found := firstOverlap(claims, claimsOf(t.Kind, id, payload)); found {
+			return errs.E(errs.Denied, "%q overlaps the topics of another user's device; choose another topic, or remove that device", topic.Clip(name))
+		}
+		return nil
+	})
+}
+
+// checkName refuses a device whose id in the registry is that of another user's device in the other
+// version. Both would have one history: device/a.hall and announce/a/hall become a.hall.
+func (k *Keeper) checkName(ctx context.Context, t profile.HomeTopic, m *engine.Message) error {
+	if len(m.Payload) == 0 {
+		return nil
+	}
+	otherVersion := "announce/"
+	if t.Kind == "announce" {
+		otherVersion = "device/"
+	}
+	name := strings.ReplaceAll(t.ID, "/", ".")
+	return k.checkOthers(ctx, t.Prefix+otherVersion, m, func(id string, _ []byte) error {
+		if strings.ReplaceAll(id, "/", ".") == name {
+			return errs.E(errs.Denied, "another user's device is already recorded as %q; choose another id", topic.Clip(name))
+		}
+		return nil
+	})
+}
+
+// checkOthers calls check for the metadata that other users than m's sender retain below base, until it fails.
+func (k *Keeper) checkOthers(ctx context.Context, base string, m *engine.Message, check func(id string, payload []byte) error) error {
 	filter, err := topic.ParseFilter(base + "#")
 	if err != nil {
 		return errs.Wrap(errs.Denied, err, "this is not a topic of a device")
@@ -47,9 +78,8 @@ func (k *Keeper) checkClaims(ctx context.Context, t profile.HomeTopic, m *engine
 		if other.From == m.From || other.From.Kind != auth.User {
 			continue
 		}
-		taken := claimsOf(t.Kind, strings.TrimPrefix(other.Topic.String(), base), other.Payload)
-		if name, found := firstOverlap(claims, taken); found {
-			return errs.E(errs.Denied, "%q overlaps the topics of another user's device; choose another topic, or remove that device", topic.Clip(name))
+		if err := check(strings.TrimPrefix(other.Topic.String(), base), other.Payload); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -26,6 +26,10 @@ func TestSharedRoots(t *testing.T) {
 		{"ann", "device/1", device("light/hall", ""), true},
 		{"ann", "device/1", device("light/hall", ""), true},
 		{"ann", "device/2", device("outlet/hall", ""), false},
+		{"ann", "current/light/hall/on", "1", true},
+		{"bob", "current/light/hall/on", "0", false},
+		{"bob", "current/light/hall/reachable", "", false},
+		{"bob", "current/light/hallway/on", "1", true}, // before its metadata
 		{"bob", "device/1", device("light/attic", ""), false},
 		{"bob", "device/3", device("light/hall", ""), false},
 		{"bob", "device/3", device("light/hall/spot", ""), false},
@@ -34,6 +38,8 @@ func TestSharedRoots(t *testing.T) {
 		{"bob", "device/3", device("light/hall", ""), false},
 		{"ann", "device/1", "", true},
 		{"bob", "device/3", device("light/hall", ""), true},
+		{"bob", "current/light/hall/on", "0", true},
+		{"ann", "current/light/hall/on", "1", false},
 		{"ann", "device/4", device("ann/tv", ""), true},
 		{"eve", "device/5", device("ann/tv", ""), false},
 		{"eve", "device/5", device("ann/radio", ""), true},
@@ -48,6 +54,11 @@ func TestSharedRoots(t *testing.T) {
 		{"bob", "announce/bob/x", `{"feature":{"on":{"getTopic":"light/state/shed"}}}`, true},
 		{"ann", "announce/light/porch", "", true},
 		{"bob", "announce/light/porch", `{}`, true},
+
+		{"ann", "device/light.porch", device("ann/x", ""), false},
+		{"bob", "device/light.porch", device("bob/x", ""), true},
+		{"bob", "device/ann.attic", device("bob/y", ""), true},
+		{"ann", "announce/ann/attic", `{}`, false},
 	} {
 		if err := h.publish(row.who, row.topic, row.payload); (err == nil) != row.ok {
 			t.Errorf("row %d: %s on %s: %v", i, row.who, row.topic, err)

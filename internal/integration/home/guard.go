@@ -53,6 +53,8 @@ type Keeper struct {
 	// of an organisation at a time. It is not a lock, because it waits for the disk.
 	turn [turns]chan struct{}
 
+	owners sync.Map // auth.OrgID → *rootOwners
+
 	mu    sync.Mutex                   // guards the fields below
 	left  map[auth.OrgID]map[gone]bool // what the janitor has to see to
 	order []auth.OrgID                 // of those, who came first
@@ -79,6 +81,9 @@ func (k *Keeper) Check(ctx context.Context, m *engine.Message) error {
 // be when the engine has been given m or is not to get it, nobody else of the
 // organisation is admitted, so that what was true stays so.
 func (k *Keeper) Admit(ctx context.Context, m *engine.Message) (handed func(), err error) {
+	if t, err := profile.ParseHomeTopic(m.Org, m.Topic); err == nil && t.Kind == "current" {
+		return func() {}, k.checkValue(ctx, t, m) // a value claims nothing, so it needs no turn
+	}
 	free, err := k.take(ctx, m.Org)
 	if err != nil {
 		return nil, err
@@ -91,6 +96,9 @@ func (k *Keeper) Admit(ctx context.Context, m *engine.Message) (handed func(), e
 	emptied := t.Kind == "provider" && len(m.Payload) == 0
 	org := m.Org
 	return func() {
+		if t.Kind == "device" {
+			k.owners.Delete(org)
+		}
 		free()
 		if emptied {
 			k.leave(org, gone{t.Prefix, t.ID})
@@ -113,6 +121,9 @@ func (k *Keeper) check(ctx context.Context, m *engine.Message) (profile.HomeTopi
 	t, err := profile.ParseHomeTopic(m.Org, m.Topic)
 	if err != nil {
 		return t, err
+	}
+	if t.Kind == "current" {
+		return t, k.checkValue(ctx, t, m)
 	}
 	roots := profile.HomeRoots{m.From.ID}
 	if m.From.Kind == auth.User && len(m.Payload) > 0 && (t.Kind == "device" || t.Kind == "announce") {
@@ -171,7 +182,7 @@ func (k *Keeper) owned(ctx context.Context, t profile.HomeTopic, m *engine.Messa
 	case len(m.Payload) == 0 && (before == nil || m.From.Kind != auth.User):
 		return nil
 	case before != nil:
-		return errs.E(errs.Denied, "this %s belongs to another", t.Kind)
+		return errs.E(errs.Denied, "this %s belongs to another; to free it, delete its retained message", t.Kind)
 	}
 	// It is new. No device may have the id of a provider, nor the other way round.
 	other := "device/"

@@ -231,7 +231,7 @@ func TestOwnership(t *testing.T) {
 		{"ann", "announce/ann/lamp", `{"topic":"ann/lamp"}`, true},
 		{"ann", "announce/ann/lamp", `{"topic":"bob/lamp"}`, false},
 		{"ann", "announce/ann/lamp", "", true},
-		{"ann", "current/ann/x", "1", false}, // none of the topics that are looked at
+		{"ann", "desired/ann/x", "1", false}, // none of the topics that are looked at
 		{"ann", "device/1/2", device("ann/x", ""), false},
 		{"ann", "other1/device/1", device("ann/x", ""), false},
 	} {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -27,9 +28,10 @@ type ownTopic struct {
 type hemtjanst struct {
 	room      *Room
 	prefixes  []string
-	devices   map[string]*homeDevice // by the topic of the announcement
-	features  map[ownTopic]homeFeature
-	reachable map[string]*homeDevice // by topic, for the janitor
+	devices   map[string]*homeDevice     // by the topic of the announcement
+	features  map[ownTopic][]homeFeature // several may name one topic
+	followed  int                        // the features of all devices
+	reachable map[string]*homeDevice     // by topic, for the janitor
 	early     earlyValues
 }
 
@@ -50,7 +52,7 @@ type homeFeature struct {
 func newHemtjanst(c Config) Decoder {
 	d := &hemtjanst{
 		room: c.Room, prefixes: []string{string(c.Org) + "/"}, devices: map[string]*homeDevice{},
-		features: map[ownTopic]homeFeature{}, reachable: map[string]*homeDevice{},
+		features: map[ownTopic][]homeFeature{}, reachable: map[string]*homeDevice{},
 	}
 	if c.Mapping.Prefix != "" {
 		d.prefixes = append(d.prefixes, c.Mapping.Prefix+"/")
@@ -94,7 +96,7 @@ func (d *hemtjanst) announce(m *Message, prefix string, version0 bool, id string
 	}
 	features := fields.object("features", "feature")
 	size := len(key) + len(fields.text("root")) + len(fields.text("topic")) + len(fields.text("lastWillID"))
-	if len(d.devices) >= d.room.Devices() || len(d.features)+len(features) >= d.room.Devices() || size > maxNameSize {
+	if len(d.devices) >= d.room.Devices() || d.followed+len(features) >= d.room.Devices() || size > maxNameSize {
 		out.tooMany("devices and features")
 		return
 	}
@@ -129,18 +131,25 @@ func (d *hemtjanst) announce(m *Message, prefix string, version0 bool, id string
 func (d *hemtjanst) readEarly(announcement *Message, device *homeDevice, out *Result) {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(device.topics))) {
 		key := ownTopic{device.owner, name}
-		f := d.features[key]
 		for _, v := range d.early.take(key, announcement.Arrived) {
-			if f.name == "reachable" {
-				device.setReachable(v.payload, out)
-				continue
+			for _, f := range d.features[key] {
+				if f.device == device {
+					f.readEarly(announcement, v.payload, v.at, out)
+				}
 			}
-			b := newBuilder(announcement)
-			b.at = v.at
-			b.add(f.name, bareValue(v.payload), f.unit)
-			out.add(Update{Device: device.name, Event: b.event()})
 		}
 	}
+}
+
+func (f homeFeature) readEarly(announcement *Message, payload []byte, at time.Time, out *Result) {
+	if f.name == "reachable" {
+		f.device.setReachable(payload, out)
+		return
+	}
+	b := newBuilder(announcement)
+	b.at = at
+	b.add(f.name, bareValue(payload), f.unit)
+	out.add(Update{Device: f.device.name, Event: b.event()})
 }
 
 func version0Topic(device, feature string, about object) string {
@@ -165,7 +174,12 @@ func (d *hemtjanst) follow(topic string, f homeFeature, out *Result) {
 		out.tooMany("devices and features")
 		return
 	}
-	d.features[ownTopic{f.device.owner, topic}] = f
+	key := ownTopic{f.device.owner, topic}
+	if slices.ContainsFunc(d.features[key], func(other homeFeature) bool { return other.device == f.device && other.name == f.name }) {
+		return // as with reachable, which a device may also list
+	}
+	d.features[key] = append(d.features[key], f)
+	d.followed++
 	f.device.topics = append(f.device.topics, topic)
 }
 
@@ -175,9 +189,11 @@ func (d *hemtjanst) forget(announcement string) {
 		return
 	}
 	delete(d.devices, announcement)
+	d.followed -= len(device.topics)
 	for _, topic := range device.topics {
 		key := ownTopic{device.owner, topic}
-		if d.features[key].device == device {
+		d.features[key] = slices.DeleteFunc(d.features[key], func(f homeFeature) bool { return f.device == device })
+		if len(d.features[key]) == 0 {
 			delete(d.features, key)
 		}
 		if d.reachable[topic] == device {
@@ -202,7 +218,7 @@ func (d *hemtjanst) value(m *Message, kind string, out *Result) {
 		return
 	}
 	key := ownTopic{m.From, m.Topic.String()}
-	f, ok := d.features[key]
+	features, ok := d.features[key]
 	if !ok {
 		isCommand := kind == "desired" || kind != "current" && lastLevel(key.name) == "set"
 		if !isCommand {
@@ -211,6 +227,12 @@ func (d *hemtjanst) value(m *Message, kind string, out *Result) {
 		return
 	}
 	d.early.drop(key, m.Published)
+	for _, f := range features {
+		f.read(m, out)
+	}
+}
+
+func (f homeFeature) read(m *Message, out *Result) {
 	if f.name == "reachable" {
 		f.device.setReachable(m.Payload, out)
 		return

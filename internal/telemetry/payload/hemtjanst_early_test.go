@@ -36,3 +36,10 @@ func TestEarlyValuesAreBounded(t *testing.T) {
 		t.Errorf("%d values of one topic are kept", got)
 	}
 }
+
+func TestHemtjanstDevicesShareATopic(t *testing.T) {
+	const lamp = `{"feature":{"on":{"getTopic":"light/shared"}}}`
+	newBench(t).run(step{"announce/a", lamp, "a online"}, step{"announce/b", lamp, "b online"},
+		step{"light/shared", "1", "a online on=1; b online on=1"},
+		step{"announce/b", "", "b offline"}, step{"light/shared", "0", "a online on=0"})
+}
