@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strconv"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
@@ -21,6 +23,8 @@ import (
 // maxDropText bounds the bytes of a topic or a client id in a refusal.Drop.
 const maxDropText = 200
 
+const malformedRemedy = "Correct the topic or the message that the client sends."
+
 // reportDrop completes d with the client's names, and passes it on. It does not wait.
 func (c *conn) reportDrop(d refusal.Drop) {
 	if c.b.cfg.Dropped == nil {
@@ -34,7 +38,7 @@ func (c *conn) reportDrop(d refusal.Drop) {
 // reportRefused reports a message of the client that was refused with err. resent says that
 // the client keeps the message if the server fails, as it does with QoS 1 and 2.
 func (c *conn) reportRefused(topic string, resent bool, err error) {
-	remedy := c.remedyFor(err)
+	remedy := c.remedyFor(topic, err)
 	switch {
 	case topic == "": // a request to KeepMQ, and no event
 		return
@@ -51,27 +55,58 @@ func (c *conn) reportRefused(topic string, resent bool, err error) {
 }
 
 // remedyFor says what the owner can do about a refused message. It returns "" if the server has failed.
-func (c *conn) remedyFor(err error) string {
+func (c *conn) remedyFor(topic string, err error) string {
 	limit, _, isOwn := ownLimit(err)
 	_, _, isLimit := quota.ExceededBy(err)
 	code := errs.CodeOf(err)
 	switch {
 	case isOwn:
-		return fmt.Sprintf("Send less, or raise the limit: keepmq limit set %s=VALUE.", limit)
+		return c.raiseRemedy("VALUE", limit)
 	case isLimit, errors.Is(err, engine.ErrQueueFull):
 		return "Connect the receiver whose queue is full, or delete its session. keepmq queue list names it."
 	case code == errs.Exhausted:
-		return "Send less, or raise the limit."
+		return "An administrator of the server can raise that limit with keepmq limit set."
 	case errors.Is(err, eventschema.ErrInvalid):
 		return "Correct the payload, or the schema of the device's type."
 	case code == errs.Denied && c.id.Owner.Kind == auth.Gateway:
-		return fmt.Sprintf("If the gateway should send for that device, run keepmq device attach TYPE:ID %s. Otherwise correct its topic.", c.id.Owner.ID)
+		return gatewayRemedy(c.id.Owner.ID, topic)
 	case code == errs.Denied:
 		return "Allow the client to publish there, or correct what it sends. keepmq explain refusals has the details."
 	case code == errs.Invalid, errors.As(err, new(*mqtt.Error)):
-		return "Correct the topic or the message that the client sends."
+		return malformedRemedy
 	}
 	return ""
+}
+
+// raiseRemedy returns the command that raises limits, in the layer that holds the first of them for this client.
+func (c *conn) raiseRemedy(value string, limits ...quota.Limit) string {
+	who, command := "an administrator of the server", "keepmq limit set --org "+string(c.id.Owner.Org)
+	ofOrg := c.grant.Load().OrgLimits(c.b.cfg.Limits)
+	if c.limits.Load().Get(limits[0]) < ofOrg.Get(limits[0]) {
+		who = "the organisation"
+		if c.id.Owner.Kind == auth.Application {
+			command += " --all applications"
+		} else {
+			command += " --type " + c.id.Owner.LimitGroup()
+		}
+	}
+	for _, l := range limits {
+		command += fmt.Sprintf(" %s=%s", l, value)
+	}
+	return fmt.Sprintf("Send less, or have %s raise the limit: %s.", who, command)
+}
+
+// gatewayRemedy returns the remedy for a gateway that may not publish on a topic. The reason does not
+// say whether the device exists, because the gateway reads it too.
+func gatewayRemedy(gateway, topic string) string {
+	levels := strings.Split(topic, "/")
+	namesDevice := len(levels) > 5 && levels[1] == "type" && levels[3] == "id" &&
+		auth.CheckName("", levels[2]) == nil && auth.CheckName("", levels[4]) == nil
+	if !namesDevice || levels[2]+":"+levels[4] == gateway {
+		return malformedRemedy
+	}
+	return fmt.Sprintf("A gateway sends only for enabled devices that are attached to it. See keepmq device show %[1]s. "+
+		"If that exists, run keepmq device attach %[1]s %[2]s, and otherwise keepmq device create %[1]s --gateway %[2]s.", levels[2]+":"+levels[4], gateway)
 }
 
 // reportTooLarge reports a packet above client.packet, if it is a message. begin is the part of it that has arrived.
@@ -89,14 +124,14 @@ func (c *conn) reportTooLarge(begin []byte) {
 	c.reportDrop(refusal.Drop{
 		Topic:  topicOf(begin[1+n:]),
 		Reason: fmt.Sprintf("it has %d bytes and %s is %d, so the connection was closed", size, quota.ClientPacket, c.maxPacket),
-		Remedy: fmt.Sprintf("Send less, or raise the limits: keepmq limit set %s=%d %s=%d.", quota.ClientPacket, room, quota.ClientPayload, room),
+		Remedy: c.raiseRemedy(strconv.FormatUint(room, 10), quota.ClientPacket, quota.ClientPayload),
 	})
 }
 
 // reportMalformed reports a PUBLISH that has ended the connection, if that was because it breaks a rule of MQTT.
 func (c *conn) reportMalformed(body []byte, err error) {
 	if broken, ok := errors.AsType[*mqtt.Error](err); ok {
-		c.reportDrop(refusal.Drop{Topic: topicOf(body), Reason: broken.Msg + ", so the connection was closed", Remedy: c.remedyFor(broken)})
+		c.reportDrop(refusal.Drop{Topic: topicOf(body), Reason: broken.Msg + ", so the connection was closed", Remedy: malformedRemedy})
 	}
 }
 

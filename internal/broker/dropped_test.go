@@ -53,8 +53,8 @@ func TestEveryRefusedMessageIsReported(t *testing.T) {
 				remedy string
 			}{
 				{"other", 1, "Allow the client"},
-				{"ok/payload", 2000, "limit set client.payload="},
-				{"ok/packet", 5000, "limit set client.packet=1048576 client.payload=1048576"},
+				{"ok/payload", 2000, "limit set --org abc123 client.payload="},
+				{"ok/packet", 5000, "limit set --org abc123 client.packet=1048576 client.payload=1048576"},
 				{"ok/+", 1, "Correct the topic"},
 			} {
 				w := watchDrops(t)
@@ -98,5 +98,29 @@ func TestRetainedLimitIsReportedWithItsTopic(t *testing.T) {
 			c.send(retain("second", "x", qos, uint16(qos)*7), pub("later", "x", 0, 0))
 			dropWatch{drops: drops}.want(t, "sender", "second", "org.retained")
 		})
+	}
+}
+
+func TestRemedyNamesTheLayerThatHoldsTheLimit(t *testing.T) {
+	w := watchDrops(t)
+	w.dir.add(testOrg, "m1", func(s *auth.Spec) {
+		s.Principal.Kind, s.Principal.ID = auth.Device, "meter:m1"
+		s.TypeLimits = quota.Limits{}.With(quota.ClientPayload, 10)
+	})
+	w.connect(mqtt.V5, "m1", func(p *mqtt.Connect) { as(p, testOrg, "m1") }).send(pub("t", "more than ten bytes", 0, 0))
+	w.want(t, "m1", "t", "limit set --org abc123 --type meter client.payload=VALUE")
+}
+
+func TestGatewayRemedy(t *testing.T) {
+	for topic, want := range map[string]string{
+		"iot-2/type/meter/id/m1/evt/e/fmt/json":       "keepmq device attach meter:m1 box:b1",
+		"iotdevice-1/type/meter/id/m1/mgmt/manage":    "keepmq device create meter:m1 --gateway box:b1",
+		"iot-2/type/meter/id/$(reboot)/evt/e/fmt/txt": malformedRemedy,
+		"iot-2/type/box/id/b1/cmd/e/fmt/json":         malformedRemedy,
+		"other":                                       malformedRemedy,
+	} {
+		if got := gatewayRemedy("box:b1", topic); !strings.Contains(got, want) {
+			t.Errorf("%s: %s", topic, got)
+		}
 	}
 }

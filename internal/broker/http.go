@@ -355,6 +355,9 @@ func postCredentials(r *http.Request, typ, device string, application bool) (c a
 		Certificate: p.cert, Intermediates: p.chain, UnknownCertificate: p.unknown, ServerName: p.name, Remote: p.remote,
 	}
 	org, _, hosted := strings.Cut(r.Host, ".messaging.")
+	if hosted && p.cert == nil && strings.Contains(p.name, ".messaging.") {
+		c.ServerName, _, _ = strings.Cut(r.Host, ":") // a proxy may have opened the connection for another organisation
+	}
 	if application {
 		parts := strings.Split(user, "-")
 		if len(parts) < 3 || parts[0] != "a" {

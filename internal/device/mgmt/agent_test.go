@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -167,4 +168,18 @@ func (a *agent) status(r Request) Progress {
 	p, err := a.w.ProgressOf(a.t.Context(), a.w.admin, a.d, r.ID)
 	must(a.t, err)
 	return p
+}
+
+func TestUnansweredRefusalIsReported(t *testing.T) {
+	w := newWorld(t)
+	var drops []refusal.Drop
+	w.Dropped = func(d refusal.Drop) { drops = append(drops, d) }
+	a := w.connect(t, w.device(t, "quiet"))
+	a.ask("add/diag/log", `{"message":"answered"}`)
+	a.say("add/diag/log", `{"d":{"message":"lost"}}`)
+	a.manage()
+	a.say("add/diag/log", `{"d":{"message":"kept"}}`)
+	if len(drops) != 1 || !strings.HasSuffix(drops[0].Topic, "/quiet/add/diag/log") || drops[0].Reason != "the device is not managed" {
+		t.Errorf("%+v", drops)
+	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -135,9 +136,13 @@ func (s *Service) Admit(ctx context.Context, m *engine.Message) (handed func(), 
 	if err != nil {
 		s.log.Debug("device management: not understood", "org", d.Org, "device", d.target(), "topic", about, "err", err)
 	}
-	// An answer to what has no id ends the programs of some devices.
-	if x.ReqID != nil && about != "response" && about != "notify" {
+	switch {
+	case about == "response", about == "notify":
+	case x.ReqID != nil:
 		s.reply(ctx, d, m.QoS, code, x.ReqID)
+	case err != nil && s.Dropped != nil: // an answer to what has no id ends the programs of some devices
+		s.Dropped(refusal.Drop{Org: string(m.Org), Principal: m.From.String(), Topic: m.Topic.String(), Reason: errs.Message(err),
+			Remedy: "Correct the device's program. It must send a valid manage request first, and gets an answer to each message with a reqId."})
 	}
 	return func() {}, nil
 }

@@ -25,11 +25,12 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A Config is what a Service works with. All fields are required except Now, Grant and FirmwareNamed.
+// A Config is what a Service works with. All fields are required except Now, Grant, FirmwareNamed and Dropped.
 type Config struct {
 	DB      store.DB
 	Devices *devices.Service // decides who may do what
@@ -42,6 +43,8 @@ type Config struct {
 	// FirmwareNamed is called when a device names its firmware version, unless that is known to be no news.
 	// changed says that it has named another before or, the first time, that its description differs.
 	FirmwareNamed func(ctx context.Context, tx *store.Tx, d Name, version string, changed bool) error
+	// Dropped is told of a refused message whose sender gets no answer. It must not wait.
+	Dropped func(refusal.Drop)
 }
 
 // A Service is the device management of one store. Its methods may be called from

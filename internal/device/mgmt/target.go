@@ -112,7 +112,7 @@ func (t *target) answered(rc int, message string, f Firmware) {
 	case !ok && t.stage == initiating && t.reached == begun:
 		t.stage = working // it was asked twice
 	case !ok:
-		t.end(Failed, refusal(rc, message))
+		t.end(Failed, refusalText(rc, message))
 	case t.stage == describing:
 		t.enter(observing)
 	case t.stage == observing:
@@ -124,7 +124,7 @@ func (t *target) answered(rc int, message string, f Firmware) {
 	}
 }
 
-func refusal(rc int, message string) string {
+func refusalText(rc int, message string) string {
 	if message == "" {
 		message = map[int]string{400: "it is not in the state for this", 500: "it failed", 501: "it does not support this"}[rc]
 	}

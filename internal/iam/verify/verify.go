@@ -454,6 +454,8 @@ func (r *Service) Renew(ctx context.Context, ref auth.Ref) (*auth.Grant, error) 
 		return g, nil
 	case errors.Is(err, refusals.ErrNobody):
 		return nil, errGone
+	case errors.Is(ctx.Err(), context.Canceled): // the caller has given up, so nobody was refused
+		return nil, errs.Wrap(errs.Unavailable, err, "the check was cancelled")
 	case errors.Is(err, auth.ErrOrgDisabled):
 		return nil, because{refusals.ErrRefused, auth.ErrOrgDisabled}
 	case ref == auth.Ref{Principal: ref.Principal} && (errors.Is(err, refusals.ErrCredentialChanged) || errors.Is(err, refusals.ErrNoSession)):

@@ -423,3 +423,14 @@ func TestNothingOldIsRemembered(t *testing.T) {
 	stop()
 	wg.Wait()
 }
+
+func TestCancelledRenewalIsNoRefusal(t *testing.T) {
+	s := iamtest.NewScene(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	ref := auth.Ref{Principal: s.Good()["gateway"].Want}
+	iamtest.WantCode(t, iamtest.Second(s.Verifier.Renew(ctx, ref)), errs.Unavailable)
+	if listed := s.RefusalLog.List(string(s.IoT)); len(listed) > 0 {
+		t.Errorf("the owner sees %v", listed)
+	}
+}

@@ -132,7 +132,10 @@ func (x *dropExamples) summary() string {
 }
 
 func describeDrop(d refusal.Drop) string {
-	direction, topic := "from", ""
+	direction, client, topic := "from", "", ""
+	if d.Client != "" {
+		client = fmt.Sprintf(" (client id %q)", d.Client)
+	}
 	if d.Outbound {
 		direction = "to"
 	}
@@ -140,7 +143,7 @@ func describeDrop(d refusal.Drop) string {
 		topic = fmt.Sprintf(" on the topic %q", d.Topic)
 	}
 	reason := strings.TrimSuffix(safetext.Printable(d.Reason, maxText), ".")
-	return fmt.Sprintf("A message %s %s (client id %q)%s was dropped: %s.", direction, d.Principal, d.Client, topic, reason)
+	return fmt.Sprintf("A message %s %s%s%s was dropped: %s.", direction, d.Principal, client, topic, reason)
 }
 
 // raiseDrops raises or updates the alerts about the drops that are news.
@@ -171,6 +174,9 @@ func (s *Service) raiseDropsIn(ctx context.Context, tx *store.Tx, org auth.OrgID
 		}
 		if len(open) >= maxDropAlerts && !slices.Contains(open, sealed.AlertSubject.Hash(tx, a.Subject)) {
 			a.Subject = furtherClients
+		}
+		if a.Subject == furtherClients {
+			a.Summary += fmt.Sprintf(" More than %d clients are affected, and this alert names only the latest.", maxDropAlerts)
 		}
 		if err := s.RaiseIn(ctx, tx, a); err != nil {
 			return err

@@ -265,7 +265,8 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 func (n *Node) openFaces(context.Context) (err error) {
 	n.budget = newBudget(n.config)
 	n.homes = home.New(home.Config{Engine: n.engine, Log: n.log, Orgs: n.registry.Orgs.Homes, Roots: n.registry.Users.HomeRoots})
-	n.manage = mgmt.New(mgmt.Config{DB: n.db, Devices: n.registry.Devices, Engine: n.engine, Log: n.log})
+	n.manage = mgmt.New(mgmt.Config{DB: n.db, Devices: n.registry.Devices, Engine: n.engine, Log: n.log,
+		Dropped: n.alerts.NoteDrop})
 	n.presence = presence.New(presence.Config{DB: n.db, DeviceRegistry: n.registry.Devices, Log: n.log,
 		Settle:  n.cluster.settle(),
 		Carried: func() iter.Seq2[auth.OrgID, int64] { return n.broker.Carried() }})

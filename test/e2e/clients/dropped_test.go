@@ -17,7 +17,7 @@ func TestAlertHasTheRemedyForALargeMessage(t *testing.T) {
 	send := []string{"-q", "1", "-r", "-t", "site/z2m/bridge/devices", "-f", list}
 	f.pub(t, pump("z2m"), send...)
 	f.shows("alert list --json", `fleet:z2m.*site/z2m/bridge/devices.*keepmq limit set`)
-	remedy := regexp.MustCompile(`keepmq (limit set [\w.= ]+\d)`).FindStringSubmatch(f.keepmq("alert", "list", "--json"))
+	remedy := regexp.MustCompile(`keepmq (limit set [\w.= -]+\d)`).FindStringSubmatch(f.keepmq("alert", "list", "--json"))
 	f.keepmq(strings.Fields(remedy[1])...)
 	f.mustPub(t, pump("z2m"), send...)
 	f.shows("retained list", "site/z2m/bridge/devices")
