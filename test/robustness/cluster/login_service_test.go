@@ -47,7 +47,11 @@ func TestLoginService(t *testing.T) {
 	}
 	s.within(time.Second, began, "locked out everywhere")
 
-	c := b.client(pump("p1").as("p1"))
+	willed := pump("p1").as("p1")
+	willed.Will = &mqtt.Will{Topic: "site/p1", Payload: []byte(`{"gone": true}`), QoS: 1, Retain: true}
+	c := b.client(willed)
+	must(t, expect(c.publish("site/other", "{}", false) != nil, "a topic beyond the acl is allowed"))
+	shows("/alerts", `message.dropped.*fleet:p1.*site/other`)
 	must(t, c.publish("site/p1", `{"bar": 1}`, false))
 	shows("/devices?state=online", `"p1"`)
 	shows("/login-services/fleet/clients", `"p1"`)
@@ -63,6 +67,7 @@ func TestLoginService(t *testing.T) {
 
 	service.Answer(logintest.Allow)
 	s.nodes[0].call("PATCH", path+"/login-services/fleet", object{"adopt": true}, nil)
+	shows("/retained", "site/p1") // a change is no revocation, so the will is published
 	b.client(pump("p1").as("p1"))
 	shows("/users/p1", `"p1"`)
 }
