@@ -193,7 +193,11 @@ func TestPacketIDsOfServer(t *testing.T) {
 		inUse := map[uint16]bool{}
 		for round := range 5 {
 			for i := range 20 {
-				pub.publish(message(t.topic("a"), fmt.Sprint(round, i), byte(1+i%2)))
+				qos := byte(1 + i%2)
+				if t.version < mqtt.V5 && round >= 2 {
+					qos = 1 // it has the 20 with QoS 2 that an old client may have in flight
+				}
+				pub.publish(message(t.topic("a"), fmt.Sprint(round, i), qos))
 				p := expect[*mqtt.Publish](sub)
 				if p.PacketID == 0 || inUse[p.PacketID] {
 					t.Fatalf("identifier %d, in use are %v", p.PacketID, inUse)
