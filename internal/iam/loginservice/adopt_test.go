@@ -145,6 +145,7 @@ func TestSharedNameIsNotAdopted(t *testing.T) {
 	f.mentions(left[0].Note, "several passwords")
 	f.mentions(left[3].Note, "different rights")
 	f.keepsSecret("hush-")
+	login("pumps-true", "p", "3", "pump/1", adopted) // the service now gives its clients the same
 }
 
 // EMQX's stock acl.conf denies the filter # itself, and no narrower one.

@@ -150,7 +150,7 @@ func (r *Service) storeLogins(ctx context.Context) error {
 		SELECT org, CAST($3 AS TEXT), CAST($4 AS BIGINT), CAST($5 AS TEXT), CAST($6 AS TEXT), CAST($7 AS TEXT) FROM login_service
 		WHERE org = $1 AND uid = $2 AND NOT EXISTS (SELECT 1 FROM mqtt_user WHERE org = $1 AND name = $3)
 		ON CONFLICT (org, name) DO UPDATE SET login_at = excluded.login_at, note = excluded.note, fingerprint = excluded.fingerprint,
-			differs = COALESCE(NULLIF(login_client.differs, ''), excluded.differs)`
+			differs = CASE WHEN login_client.differs = '` + differInPasswords + `' THEN login_client.differs ELSE excluded.differs END`
 	pending := r.logins.snapshot()
 	for keys := range slices.Chunk(slices.Collect(maps.Keys(pending)), clientsInTx) {
 		err := r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {

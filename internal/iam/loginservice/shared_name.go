@@ -15,7 +15,7 @@ import (
 
 // An MQTT user has one password and one list of rules. If the clients of a name have several, adopting the
 // first would lock the others out, or give them its rights. So each login is compared with the previous one
-// of its name, and a difference is remembered for as long as the name is.
+// of its name, and a second password is remembered for as long as the name is.
 
 // In what two logins of a name have differed. The values are stored.
 const (
@@ -35,18 +35,20 @@ type loginHistory struct {
 // ScanRow reads the value from a database row.
 func (h *loginHistory) ScanRow(row store.Scanner) error { return row.Scan(&h.fingerprint, &h.differs) }
 
-// followedBy returns the history after one more login. Other rights for the same client id are
-// a change in the service, and no sign of a second client.
+// followedBy returns the history after one more login. Rights may also differ because the service has changed them.
+// So only a login with another client id says something about them, and equal rights then end that difference.
 func (h loginHistory) followedBy(fingerprint string) loginHistory {
 	next := loginHistory{fingerprint, h.differs}
 	before, now := strings.Split(h.fingerprint, "."), strings.Split(fingerprint, ".")
 	const password, client, rights = 0, 1, 2
 	switch {
-	case h.differs != "" || len(before) != len(now):
+	case h.differs == differInPasswords || len(before) != len(now):
 	case before[password] != now[password]:
 		next.differs = differInPasswords
 	case before[client] != now[client] && before[rights] != now[rights]:
 		next.differs = differInRights
+	case before[client] != now[client]:
+		next.differs = ""
 	}
 	return next
 }

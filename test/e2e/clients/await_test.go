@@ -109,5 +109,5 @@ func TestCommandsOverHTTP(t *testing.T) {
 	kept.post("device/types/sensor/devices/two/commands/blink/request", device.User, "wrong", "")
 	const events = "application/types/sensor/devices/two/events/e"
 	same(t, "an application", kept.post(events, app.User, app.Password, "1"), "200 ")
-	same(t, "another header on the same connection", kept.post(events, app.User, app.Password+"x", "1"), "403")
+	same(t, "a wrong token on the same connection", kept.post(events, app.User, app.Password+"x", "1"), "401")
 }

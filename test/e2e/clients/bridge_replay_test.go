@@ -81,8 +81,13 @@ func TestReplayIsNoReading(t *testing.T) {
 				o.awaitReadings(t, "changing", "value", changes...)
 				p.settle()
 				if outage == 0 {
-					o.awaitPresence(t, "sensor:dead", false)
-					o.call(t, http.MethodGet, o.devicePath("sensor:dead")+"/connection", nil, &seen)
+					eventually(t, func() error {
+						o.call(t, http.MethodGet, o.devicePath("sensor:dead")+"/connection", nil, &seen)
+						if seen.Connected || seen.Disconnected.IsZero() {
+							return fmt.Errorf("the end of its connection is not stored: %+v", seen)
+						}
+						return nil
+					})
 				}
 			}
 			sensors.publish(retain(prefix+"steady/data", "2", 1), retain(prefix+"changing/data", "9", 1))
