@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -83,6 +84,19 @@ func TestErasureFindsADeviceInADroppedTopic(t *testing.T) {
 		return DeleteAbout(ctx, tx, w.org, []records.Tombstone{gone})
 	}))
 	if all := w.endMinute(t); len(all) != 1 || all[0].Subject != "user:other" {
+		t.Errorf("%+v", all)
+	}
+}
+
+func TestDropOutlastsAFailedWrite(t *testing.T) {
+	w := newWorld(t, nil)
+	w.drop("plug", "t")
+	failing, cancel := context.WithCancel(t.Context())
+	cancel()
+	if w.raiseDrops(failing, true) == nil {
+		t.Fatal("the write has not failed")
+	}
+	if all := w.endMinute(t); len(all) != 1 {
 		t.Errorf("%+v", all)
 	}
 }
