@@ -100,6 +100,7 @@ func soakParts(o soakOptions, packages []*testPackage) []*part {
 		name: "soak-models", about: "property tests and models, with many cases",
 		commands: o.commands(packages,
 			"$TEST ./test/e2e/clients -run AtLeastWhatMosquitto -differential.scenarios 30 -differential.seed $SEED",
+			"$TEST ./test/e2e/clients -run BridgesLikeTwoMosquittos -differential.bridges 10 -differential.seed $SEED",
 			"$TEST ./test/e2e/access -run CustomersStayApart -borders.runs 30 -borders.seed $SEED",
 			"$TEST ./test/e2e/access -run Turnover -turnover.runs 30 -turnover.seed $SEED",
 			"$TEST ./internal/storage/engine/partition -run ExactlyOnce -seeds 300",
