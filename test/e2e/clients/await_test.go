@@ -111,3 +111,17 @@ func TestCommandsOverHTTP(t *testing.T) {
 	same(t, "an application", kept.post(events, app.User, app.Password, "1"), "200 ")
 	same(t, "a wrong token on the same connection", kept.post(events, app.User, app.Password+"x", "1"), "401")
 }
+
+// nginx keeps one pool of connections for all host names that it passes on.
+func TestOneConnectionForTwoOrganisations(t *testing.T) {
+	t.Parallel()
+	s := start(t)
+	first, second := s.org(t, "iot-2"), s.org(t, "iot-2")
+	ofFirst, ofSecond := first.sensors(t, "one")[0], second.sensors(t, "one")[0]
+	pool := s.caller(t, first, true)
+	const events = "device/types/sensor/devices/one/events/e"
+	same(t, "the first", pool.post(events, ofFirst.User, ofFirst.Password, "1"), "200 ")
+	pool.o = second
+	same(t, "the second", pool.post(events, ofSecond.User, ofSecond.Password, "1"), "200 ")
+	same(t, "the first one's token at the second", pool.post(events, ofFirst.User, ofFirst.Password, "1"), "401")
+}
