@@ -124,3 +124,15 @@ func TestGatewayRemedy(t *testing.T) {
 		}
 	}
 }
+
+func TestSlowReaderIsReported(t *testing.T) {
+	w := watchDrops(t)
+	w.dir.add(testOrg, "slow", func(s *auth.Spec) { s.OrgLimits = quota.Limits{}.With(quota.ClientOutbound, 64<<10) })
+	w.connect(mqtt.V5, "slow", func(p *mqtt.Connect) { as(p, testOrg, "slow") }).sub("flood", 0) // and it reads no more
+	sender, payload := w.connect(mqtt.V5, "sender", nil), strings.Repeat("x", 900)
+	const enough = 50_000 // for any socket's buffers
+	for i := 0; i < enough && len(w.drops) == 0; i++ {
+		sender.send(pub("flood", payload, 0, 0))
+	}
+	w.want(t, "slow", "flood", "client.outbound")
+}
