@@ -23,7 +23,7 @@ const (
 	differInRights    = "rights"
 )
 
-// hashBytes is the length of the hashes in a fingerprint: enough to notice a difference, and too short to identify a password.
+// hashBytes is the length of the hashes in a fingerprint: enough to notice a difference.
 const hashBytes = 4
 
 // A loginHistory is what is kept of the logins of one name.

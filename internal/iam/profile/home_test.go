@@ -108,7 +108,8 @@ func TestHomeVersion0(t *testing.T) {
 	of := resident("bob", profile.Provider, o)
 	of.Rules = rules(t, "light/#", "a/b/#")
 	bridge := grant(t, profile.Home, of)
-	ok("light/hall/on/get", "announce/light/hall", "a/b/on/get", "announce/a/b", "bob/x").not("a/x", "announce/a", "announce/a/x", "light2/x", "current/light2/x", "desired/light/x").check(t, bridge, auth.Publish)
+	ok("light/hall/on/get", "announce/light/hall", "a/b/on/get", "announce/a/b", "bob/x").
+		not("a/x", "announce/a", "announce/a/x", "light2/x", "current/light2/x", "desired/light/x").check(t, bridge, auth.Publish)
 	ok("light/hall/on/set", "a/b/on/set").not("a/on/set", "announce/light/hall").check(t, bridge, auth.Receive)
 	provider := grant(t, profile.Home, resident("bob", profile.Provider, o))
 	ok("announce/bob/lamp", "announce/bob", "bob/lamp/on/get", "leave", "current/bob/x", "device/1").
