@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/testtier"
+	"github.com/keepmq/keepmq/test/framework/server"
 )
 
 func TestPercentile(t *testing.T) {
@@ -168,7 +169,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) == 5 && os.Args[1] == relayArg {
 		exit(serveRelay(os.Stdout, os.Args[2], os.Args[3], os.Args[4]))
 	}
-	os.Exit(m.Run())
+	server.Main(m)
 }
 
 // TestRun measures the floor for a moment, and checks that nothing got lost

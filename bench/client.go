@@ -96,6 +96,14 @@ func (c *client) ask(p mqtt.Packet) (h mqtt.Header, body []byte, err error) {
 	if _, err := c.stream.Write(p.Append(nil, c.version)); err != nil {
 		return h, nil, err
 	}
+	return c.next()
+}
+
+// next waits for the next packet.
+func (c *client) next() (h mqtt.Header, body []byte, err error) {
+	if err := c.tls.SetDeadline(time.Now().Add(startTimeout)); err != nil {
+		return h, nil, err
+	}
 	for {
 		h, body, n, err := mqtt.Frame(c.buf[:c.have], mqtt.MaxPacketSize)
 		if err != nil {

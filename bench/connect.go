@@ -80,7 +80,7 @@ func (b *bench) connectOnce(ctx context.Context, r *Result, broker *Broker, conn
 		return err
 	}
 	peer, count := broker.Peer.Name(), max(1, done.Load())
-	r.add("CPU per connect, µs", peer, float64((after.cpu()-before.cpu()).Microseconds())/float64(count))
+	r.add(cpuPerConnect, peer, float64((after.cpu()-before.cpu()).Microseconds())/float64(count))
 	r.add("connects per second", peer, float64(count)/elapsed.Seconds())
 	return nil
 }

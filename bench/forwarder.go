@@ -43,8 +43,11 @@ func (b *bench) stackSite(ctx context.Context, devices int, use func(*site) erro
 				return err
 			}
 			s := &site{name: stackName, processes: []*process{broker.proc, forwarding, v.proc}, count: v.countEvents, flush: v.flush}
-			s.sensors = startSensors(ctx, clients, func(i int) string { return fmt.Sprint("sensors/d", i) })
+			s.sensors = newSensors(ctx)
 			defer s.sensors.close()
+			for i, c := range clients {
+				s.sensors.add(habit{}, s.sensors.linkMQTT(c), func(string) string { return fmt.Sprint("sensors/d", i) })
+			}
 			return use(s)
 		})
 	})

@@ -36,7 +36,7 @@ func newKeepMQ(path string) (keepmq, error) {
 }
 
 // baselineCommit is the release that this build is compared with. scripts/setup-bench builds it.
-const baselineCommit = "2164bd56"
+const baselineCommit = "e2c7b3ea"
 
 func newBaseline() (keepmq, error) {
 	k, err := newKeepMQ("bench/out/peers/keepmq-" + baselineCommit)

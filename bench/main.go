@@ -34,6 +34,10 @@ type bench struct {
 	sustain  time.Duration // of the row sustained
 	ordinary time.Duration // of each site in the rows ordinary
 	edge     time.Duration // of the agents in the row edge
+	settle   time.Duration // how long such a site reports before it is measured
+	period   time.Duration // between two reports of one of its devices
+	devices  int           // of the rows habit
+	seed     uint64        // of the row habit-mixed
 	// How far the rows of growth go, and how many messages are drained.
 	connections, orgs, stored, subscriptions, retained int
 	sessions                                           int   // of the row restart
@@ -41,6 +45,9 @@ type bench struct {
 
 	// fleetNice lowers the priority of the clients of a storm. Tests leave it at 0, or a busy machine would starve them.
 	fleetNice int
+
+	// diskUse reads the counters of a folder's disk. Tests replace it, because their folder may be on no block device.
+	diskUse func(dir string) (diskUse, error)
 
 	profile string // folder; empty: none
 	out     string
@@ -75,7 +82,7 @@ func exit(err error) {
 }
 
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
-	b := &bench{fleetNice: 19, stdout: stdout, stderr: stderr}
+	b := &bench{fleetNice: 19, period: reportEvery, diskUse: readDiskUse, stdout: stdout, stderr: stderr}
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
 	f.SetOutput(stderr)
 	names := f.String("rows", "", "comma-separated beginnings of row names, or whole names with a final dot; empty: all of "+strings.Join(rowNames(allRows()), ", "))
@@ -84,14 +91,17 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	f.DurationVar(&b.seconds, "seconds", 2500*time.Millisecond, "length of a round, as in 2.5s")
 	f.DurationVar(&b.sustain, "sustain", 10*time.Minute, "length of the row sustained")
 	f.DurationVar(&b.edge, "edge", 10*time.Minute, "how long the row edge measures the agents of each build")
-	f.DurationVar(&b.ordinary, "ordinary", time.Minute, "how long the rows ordinary measure each server")
+	f.DurationVar(&b.ordinary, "ordinary", time.Minute, "how long the rows ordinary and habit measure each server, in whole periods of 10s")
+	f.DurationVar(&b.settle, "warm-up", 2*reportEvery, "how long their devices report before that, at least one period")
+	f.IntVar(&b.devices, "devices", 5000, "devices of the rows habit")
+	f.Uint64Var(&b.seed, "seed", 1, "from which the devices of the row habit-mixed draw their habits")
 	f.IntVar(&b.connections, "connections", 19_000, "most connections of the rows of idle connections and of growth")
 	f.IntVar(&b.orgs, "orgs", 1000, "most organisations of the row of growth")
 	f.IntVar(&b.stored, "stored", 100_000, "most stored messages of the row of growth, and messages of the row drain")
 	f.IntVar(&b.subscriptions, "subscriptions", 1_000_000, "most subscriptions of the row of growth")
 	f.IntVar(&b.retained, "retained", 100_000, "retained messages of the row retained")
 	f.IntVar(&b.sessions, "sessions", 10_000, "sessions of the row restart, each with fifty stored messages")
-	f.StringVar(&b.profile, "profile", "", "folder for what /proc says of each broker over time, and the generator's own profile")
+	f.StringVar(&b.profile, "profile", "", "folder for what /proc says of each broker over time, and the generator's own profile; the rows ordinary and habit then print their servers' pids and folders")
 	f.StringVar(&b.out, "out", "bench/out", "folder for the results as JSON")
 	b.fleets = []int{1_000_000, 100_000}
 	f.Func("fleets", "comma-separated numbers of devices of the row million (default 1000000,100000)", b.setFleets)
@@ -104,7 +114,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if f.NArg() > 0 || b.rounds < 1 || b.connections < 1 || b.orgs < 1 || b.stored < 1 ||
+	if f.NArg() > 0 || b.rounds < 1 || b.devices < 1 || b.connections < 1 || b.orgs < 1 || b.stored < 1 ||
 		b.subscriptions < 1 || b.retained < 1 || b.sessions < 1 || b.seconds < 100*time.Millisecond {
 		return errors.New("usage: bench [flags]; see -help")
 	}
@@ -142,6 +152,7 @@ func (b *bench) run(ctx context.Context, rows []row) error {
 			break
 		}
 	}
+	addHabitRatios(report.Rows)
 	report.Seconds = time.Since(report.Time).Seconds()
 	return errors.Join(err, report.write(b))
 }

@@ -2,17 +2,24 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
-	"slices"
+	"path/filepath"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // reportEvery is the pace of a device on an ordinary day.
 const reportEvery = 10 * time.Second
 
-// settleReports is how often each device reports before the measurement, which leaves out logins and new channels.
-const settleReports = 2
+// The measures that the rows habit compare with those of other rows.
+const (
+	coreShare    = "% of a core"
+	writtenDaily = "written, GB a day"
+	cpuPerReport = "CPU per report, µs"
+)
 
 // ordinaryRows measure fleets at their own pace, at which few events arrive together.
 func ordinaryRows() []row {
@@ -20,15 +27,15 @@ func ordinaryRows() []row {
 		{"ordinary-0", "a server without clients", ordinaryRow(0)},
 		{"ordinary-50", "50 devices, an event every ten seconds", ordinaryRow(50)},
 		{"ordinary-5000", "5,000 devices, an event every ten seconds", ordinaryRow(5000)},
-		{"ordinary-cluster-50", "three nodes, 50 devices", ordinaryClusterRow(50)},
-		{"ordinary-cluster-5000", "three nodes, 5,000 devices", ordinaryClusterRow(5000)},
+		{"ordinary-cluster-50", "three nodes, 50 devices", habitRow(siteSpec{devices: 50}, true)},
+		{"ordinary-cluster-5000", "three nodes, 5,000 devices", habitRow(siteSpec{devices: 5000}, true)},
 	}
 }
 
 // ordinaryRow measures one site at a time, because they would share the counters of the disk.
 func ordinaryRow(devices int) func(context.Context, *bench, *Result) error {
 	return func(ctx context.Context, b *bench, r *Result) error {
-		measure := func(s *site) error { return s.measureOrdinary(ctx, r, b.ordinary) }
+		measure := func(s *site) error { return b.measureOrdinary(ctx, r, s) }
 		err := b.each(ctx, r, isSingleServer, func(p Peer) error {
 			return b.ownSite(ctx, p, siteSpec{devices: devices, history: true}, measure)
 		})
@@ -43,31 +50,60 @@ func ordinaryRow(devices int) func(context.Context, *bench, *Result) error {
 	}
 }
 
-func ordinaryClusterRow(devices int) func(context.Context, *bench, *Result) error {
-	return func(ctx context.Context, b *bench, r *Result) error {
-		return b.each(ctx, r, isSingleServer, func(p Peer) error {
-			return b.ownSite(ctx, cluster{p.(keepmq)}, siteSpec{devices: devices, history: true}, func(s *site) error {
-				s.name = p.Name()
-				return s.measureOrdinary(ctx, r, b.ordinary)
-			})
-		})
-	}
-}
-
 // isSingleServer reports whether p is this build of KeepMQ, or the baseline.
 func isSingleServer(p Peer) bool {
 	_, ok := p.(keepmq)
 	return ok
 }
 
-// measureOrdinary has the sensors report for about d, and notes what that costs the site's servers.
-func (s *site) measureOrdinary(ctx context.Context, r *Result, d time.Duration) error {
+// measureOrdinary has the sensors report, notes what that costs the site's servers, and checks that nothing was lost.
+// The warm-up leaves out logins and new channels.
+func (b *bench) measureOrdinary(ctx context.Context, r *Result, s *site) error {
 	r.Peers = append(r.Peers, s.name)
-	if _, err := s.report(ctx, settleReports); err != nil {
+	if _, err := s.report(ctx, b.settle, b.period); err != nil {
 		return err
 	}
-	s.sensors.takeWaits()
-	diskBefore, err := readDiskUse(os.TempDir())
+	if b.profile != "" {
+		for _, p := range s.processes {
+			fmt.Fprintf(b.stderr, "\nmeasuring %s %s: pid %d, data %s\n", r.Name, s.name, p.cmd.Process.Pid, filepath.Join(p.cmd.Dir, "data"))
+		}
+	}
+	measure := b.measureReports
+	if s.spec.probe != nil {
+		measure = b.measureWithProbe
+	}
+	if err := measure(ctx, r, s); err != nil {
+		return err
+	}
+	return s.verify(ctx)
+}
+
+// measureWithProbe is measureReports while the site's probe runs.
+func (b *bench) measureWithProbe(ctx context.Context, r *Result, s *site) error {
+	c, err := s.connectNew(ctx, 0, newDevice{Type: "sensor", ID: probeID})
+	if err != nil {
+		return err
+	}
+	defer closeAll([]*client{c})
+	done := make(chan struct{})
+	var probing errgroup.Group
+	probing.Go(func() error {
+		// The probe writes to r only after done is closed.
+		return s.spec.probe(ctx, probe{site: s, c: c, period: b.period, done: done}, r)
+	})
+	err = b.measureReports(ctx, r, s)
+	close(done)
+	return errors.Join(err, probing.Wait())
+}
+
+// measureReports has the sensors report for about b.ordinary, and notes the cost and the latencies.
+func (b *bench) measureReports(ctx context.Context, r *Result, s *site) error {
+	latencies := s.latencies()
+	for _, l := range latencies {
+		l.timings.take() // those of the warm-up
+	}
+	reportsBefore := s.sensors.reports.Load()
+	diskBefore, err := b.diskUse(os.TempDir())
 	if err != nil {
 		return err
 	}
@@ -76,7 +112,7 @@ func (s *site) measureOrdinary(ctx context.Context, r *Result, d time.Duration) 
 		return err
 	}
 	start := time.Now()
-	resident, err := s.report(ctx, max(int(d/reportEvery), 1))
+	resident, err := s.report(ctx, b.ordinary, b.period)
 	if err != nil {
 		return err
 	}
@@ -85,32 +121,48 @@ func (s *site) measureOrdinary(ctx context.Context, r *Result, d time.Duration) 
 	if err != nil {
 		return err
 	}
-	disk, err := readDiskUse(os.TempDir())
+	disk, err := b.diskUse(os.TempDir())
 	if err != nil {
 		return err
 	}
-	r.add("% of a core", s.name, 100*(after.cpu()-before.cpu()).Seconds()/elapsed.Seconds())
-	r.add("written, GB a day", s.name, float64(disk.written-diskBefore.written)/1e9*24/elapsed.Hours())
+	cpu := after.cpu() - before.cpu()
+	syncs := float64(disk.flushes - diskBefore.flushes)
+	reports := float64(s.sensors.reports.Load() - reportsBefore)
+	r.add(coreShare, s.name, 100*cpu.Seconds()/elapsed.Seconds())
+	r.add(writtenDaily, s.name, float64(disk.written-diskBefore.written)/1e9*24/elapsed.Hours())
 	r.add("memory, MiB", s.name, median(resident))
-	waits := s.sensors.takeWaits()
-	if len(waits) == 0 {
-		return nil
+	r.add("syncs a second", s.name, syncs/elapsed.Seconds())
+	if reports > 0 {
+		r.add("syncs an event", s.name, syncs/reports)
 	}
-	r.add("syncs an event", s.name, float64(disk.flushes-diskBefore.flushes)/float64(len(waits)))
-	slices.Sort(waits)
-	for _, p := range []float64{50, 99} {
-		r.add(fmt.Sprintf("PUBACK p%v, ms", p), s.name, float64(percentile(waits, p/100))/float64(time.Millisecond))
+	if s.spec.connectsForEachReport() {
+		r.add(cpuPerReport, s.name, float64(cpu.Microseconds())/reports)
 	}
-	if s.count == nil {
-		return nil
+	for _, l := range latencies {
+		r.addPercentiles(l.measure, s.name, l.timings)
 	}
-	return s.awaitRecorded(ctx)
+	return nil
 }
 
-// report has each sensor send n events. It returns the servers' resident memory in MiB after each period.
-func (s *site) report(ctx context.Context, n int) (resident []float64, _ error) {
-	for range n {
-		if err := s.sensors.sendEach(reportEvery); err != nil {
+// A siteLatency is one kind of waiting time that a site collects.
+type siteLatency struct {
+	measure string
+	timings *timings
+}
+
+func (s *site) latencies() []siteLatency {
+	all := []siteLatency{{"PUBACK", &s.sensors.ackWaits}, {"dial to PUBACK", &s.sensors.connectWaits}}
+	if s.backEnds != nil {
+		all = append(all, siteLatency{"delivery", &s.backEnds.waits})
+	}
+	return all
+}
+
+// report has the sensors report for the whole periods in d, and at least one.
+// It returns the servers' resident memory in MiB after each period.
+func (s *site) report(ctx context.Context, d, period time.Duration) (resident []float64, _ error) {
+	for range max(d/period, 1) {
+		if err := s.sensors.sendEach(period); err != nil {
 			return nil, err
 		}
 		used, err := s.usage()

@@ -5,10 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"time"
-
-	"github.com/keepmq/keepmq/internal/base/secret"
 )
 
 // The columns of the rows of recorded events, beside KeepMQ as a new organisation has it.
@@ -20,18 +17,6 @@ const (
 // recordedRoundFactor is how many usual rounds one round of recorded events takes,
 // so that it includes flushes and compactions.
 const recordedRoundFactor = 8
-
-// A site is a fleet of sensors with the servers that take its events.
-type site struct {
-	name      string
-	prefix    string // of the names of its measures
-	sensors   *sensors
-	processes []*process
-	// count returns how many events of the first sensor are recorded. It is nil if none are.
-	count func(context.Context) (int64, error)
-	// flush writes what is recorded in its final form.
-	flush func(context.Context) error
-}
 
 // recordedRow compares the CPU time of an event that is recorded with that of one that is not,
 // and with that of the same event in Mosquitto, a forwarder and VictoriaMetrics.
@@ -205,99 +190,6 @@ func (s *site) usage() (sum usage, _ error) {
 		sum.Resident += used.Resident
 	}
 	return sum, nil
-}
-
-// A siteSpec describes the organisation of a site on KeepMQ.
-type siteSpec struct {
-	devices    int
-	history    bool
-	partitions int    // 0: none
-	formula    string // of one more channel, if any
-}
-
-// ownSite calls use with a fresh KeepMQ, to which registered devices are connected. With history,
-// their organisation is as a new one, but for its rate limits and one alarm rule that never rings.
-func (b *bench) ownSite(ctx context.Context, p Peer, spec siteSpec, use func(*site) error) error {
-	return b.fresh(ctx, p, "", func(broker *Broker) error {
-		broker.api.client.Timeout = time.Minute
-		org, err := sensorOrg(ctx, broker.api, spec)
-		if err != nil {
-			return err
-		}
-		logins, err := registerSensors(ctx, broker, org, spec.devices)
-		if err != nil {
-			return err
-		}
-		clients, err := broker.open(ctx, len(logins), func(i int) (*client, error) { return broker.enter(ctx, i, logins[i]) })
-		if err != nil {
-			return err
-		}
-		s := &site{name: historyOffName, processes: []*process{broker.proc}}
-		for _, node := range broker.others {
-			s.processes = append(s.processes, node.proc)
-		}
-		s.sensors = startSensors(ctx, clients, func(int) string { return "iot-2/evt/status/fmt/json" })
-		defer s.sensors.close()
-		if spec.history {
-			s.name = p.Name()
-			s.count = func(ctx context.Context) (int64, error) { return countReadings(ctx, broker.api, org) }
-			s.flush = func(ctx context.Context) error { // setting a retention flushes
-				return broker.api.call(ctx, http.MethodPatch, "/orgs/"+org+"/recording", map[string]any{"raw_days": 30}, new(any))
-			}
-		}
-		return use(s)
-	})
-}
-
-// sensorOrg creates the sensors' organisation and type, and returns the organisation's id.
-func sensorOrg(ctx context.Context, a *api, spec siteSpec) (string, error) {
-	var org struct{ ID string }
-	// The id decides which node of a cluster leads its messages, so it is the same in every run.
-	wanted := map[string]any{"id": "sensor", "name": "sensors", "profile": "iot-2"}
-	if spec.partitions > 0 {
-		wanted["partitions"] = spec.partitions
-	}
-	if err := a.post(ctx, "/orgs", wanted, &org); err != nil {
-		return "", err
-	}
-	at := "/orgs/" + org.ID
-	// Watson's plan, which a new organisation has, allows a device only five messages a second.
-	if err := a.post(ctx, at+"/limits/preset", map[string]string{"name": "installation"}, new(any)); err != nil {
-		return "", err
-	}
-	if err := a.post(ctx, at+"/types", map[string]string{"id": "sensor"}, new(any)); err != nil {
-		return "", err
-	}
-	if !spec.history {
-		return org.ID, a.call(ctx, http.MethodPatch, at+"/recording", map[string]any{"enabled": false}, new(any))
-	}
-	if spec.formula != "" {
-		channels := map[string]any{"channels": []map[string]string{{"channel": "computed", "formula": spec.formula}}}
-		if err := a.call(ctx, http.MethodPut, at+"/types/sensor/channels", channels, new(any)); err != nil {
-			return "", err
-		}
-	}
-	rule := map[string]any{"name": "hot", "channel": sensorFields[0], "above": 1e6}
-	return org.ID, a.post(ctx, at+"/alarm-rules", rule, new(any))
-}
-
-// registerSensors registers n devices, and returns how each logs in.
-func registerSensors(ctx context.Context, b *Broker, org string, n int) (logins []login, _ error) {
-	devices := make([]map[string]string, n)
-	for i := range devices {
-		devices[i] = map[string]string{"type": "sensor", "id": fmt.Sprint("d", i)}
-	}
-	for some := range slices.Chunk(devices, 500) {
-		var made struct{ Items []struct{ ID, Token string } }
-		if err := b.api.post(ctx, "/orgs/"+org+"/device-imports", map[string]any{"devices": some, "no_scram": true}, &made); err != nil {
-			return nil, err
-		}
-		for _, d := range made.Items {
-			id := "d:" + org + ":sensor:" + d.ID
-			logins = append(logins, login{tls: b.TLS, id: id, username: "use-token-auth", password: secret.New(d.Token), clean: true})
-		}
-	}
-	return logins, nil
 }
 
 // countReadings returns how many readings the first sensor's first channel has.

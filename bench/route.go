@@ -39,7 +39,7 @@ func routeRow(ctx context.Context, b *bench, r *Result) error {
 		if err != nil {
 			return err
 		}
-		return b.fresh(ctx, p, "routes: {allow: [127.0.0.0/8, '::1/128']}\n", func(broker *Broker) error {
+		return b.fresh(ctx, p, allowLoopbackRoutes, func(broker *Broker) error {
 			return b.routeRounds(ctx, r, &router{Broker: broker, database: database})
 		})
 	})

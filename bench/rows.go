@@ -61,6 +61,7 @@ func (r *Result) note(peer string, n int, m round) {
 
 const (
 	cpuPerMessage = "CPU per delivery, µs"
+	cpuPerConnect = "CPU per connect, µs"
 	messageRate   = "deliveries per second"
 )
 
@@ -106,6 +107,7 @@ func allRows() []row {
 		{"edge", "what an edge agent costs its link and its disk", edgeRow},
 	}
 	all = append(all, ordinaryRows()...)
+	all = append(all, habitRows()...)
 	for _, w := range []struct {
 		name, title string
 		shape       func(byte) shape

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -9,8 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
 // The load of a usual fleet: each device has a connection of its own, and sends JSON events with QoS 1.
@@ -22,118 +21,147 @@ const (
 // sensorFields are the fields of an event.
 var sensorFields = [...]string{"temperature", "humidity", "pressure", "battery", "rssi"}
 
-// sensors are devices that send their next event whenever one is acknowledged.
+// sensors are devices that report at their own pace, or whenever an event is acknowledged.
 type sensors struct {
 	all     []*sensor
+	links   []link
 	ctx     context.Context // ends if a connection does
 	fail    context.CancelCauseFunc
-	readers sync.WaitGroup
+	workers sync.WaitGroup // the goroutines of the links
 
-	sending  atomic.Bool
-	acked    atomic.Int64
-	underWay atomic.Int64
-	drained  chan struct{} // nothing is under way any more
+	periods      int  // how often sendEach has run
+	timeDelivery bool // back ends receive the messages, and ask when each was sent
 
-	mu    sync.Mutex // guards waits
-	waits []int64
+	saturating atomic.Bool
+	reports    atomic.Int64 // sent, each with a reading of every field
+	messages   atomic.Int64 // sent
+	acked      atomic.Int64
+	underWay   atomic.Int64
+	drained    chan struct{} // nothing is under way any more
+
+	ackWaits     timings // from a message to its PUBACK, PUBCOMP or HTTP response, except at saturation
+	connectWaits timings // from dialling to the PUBACK, of devices that connect for each report
 }
 
 // A sensor is one device. Its values are random walks with one decimal place.
 type sensor struct {
-	fleet      *sensors
-	c          *client
-	timedSince atomic.Pointer[time.Time] // when sendEach sent the event that is under way
+	fleet  *sensors
+	habit  habit
+	link   link
+	topics []string      // one for the whole report, or one for each field
+	next   time.Duration // the moment of its next report, from the start of the coming period
 
-	mu      sync.Mutex // guards the fields below
+	mu      sync.Mutex // guards the fields below, and keeps its messages in order
 	random  *rand.Rand
 	tenths  [len(sensorFields)]int
-	publish mqtt.Publish
-	packet  []byte
-	sent    int64
+	payload []byte
+	sent    int64 // reports
+
+	undelivered sendTimes // of the messages that no back end has received yet
 }
 
-// startSensors makes sensors of clients, which it closes in the end.
-func startSensors(ctx context.Context, clients []*client, topic func(int) string) *sensors {
+// newSensors returns an empty fleet, which the caller must close.
+func newSensors(ctx context.Context) *sensors {
 	f := &sensors{drained: make(chan struct{}, 1)}
 	f.ctx, f.fail = context.WithCancelCause(ctx)
-	for i, c := range clients {
-		s := &sensor{fleet: f, c: c, random: rand.New(rand.NewPCG(1, uint64(i))), tenths: [...]int{215, 480, 10132, 950, -670}}
-		s.publish = mqtt.Publish{QoS: 1, Topic: []byte(topic(i))}
-		f.all = append(f.all, s)
-		f.readers.Go(func() {
-			if err := c.read(s); err != nil {
-				f.fail(fmt.Errorf("a device's connection ended: %w", err))
-			}
-		})
-	}
 	return f
 }
 
-func (f *sensors) close() {
-	for _, s := range f.all {
-		_ = s.c.leave() // the server may have ended it
+// add adds a device that sends over l. topic returns the topic of an event by its name.
+func (f *sensors) add(h habit, l link, topic func(event string) string) {
+	s := &sensor{fleet: f, habit: h, link: l, tenths: [...]int{215, 480, 10132, 950, -670}}
+	s.random = rand.New(rand.NewPCG(1, uint64(len(f.all))))
+	events := []string{"status"}
+	if h.fiveTopics {
+		events = sensorFields[:]
 	}
+	for _, event := range events {
+		s.topics = append(s.topics, topic(event))
+	}
+	f.all = append(f.all, s)
+}
+
+func (f *sensors) close() {
 	f.fail(errClosed)
-	f.readers.Wait()
+	for _, l := range f.links {
+		l.close()
+	}
+	f.workers.Wait()
 }
 
 // saturate sends events for a while, and returns their number once all are acknowledged.
 func (f *sensors) saturate(ctx context.Context, d time.Duration) (int64, error) {
 	before := f.acked.Load()
-	f.sending.Store(true)
+	f.saturating.Store(true)
 	for _, s := range f.all {
 		for range sensorWindow {
-			f.underWay.Add(1)
-			if err := s.send(); err != nil {
+			if err := s.report(); err != nil {
 				return 0, err
 			}
 		}
 	}
 	err := pause(f.ctx, d)
-	f.sending.Store(false)
+	f.saturating.Store(false)
 	if err == nil {
 		err = f.drain(ctx)
 	}
 	return f.acked.Load() - before, err
 }
 
-// sendEach has each sensor send one event within a period, and returns at the end of that.
-// A sensor's moment is random, and the same in every period.
+// sendEach sends the reports of one period, and returns at the end of that.
 func (f *sensors) sendEach(period time.Duration) error {
 	start := time.Now()
-	random := rand.New(rand.NewPCG(2, 0))
-	moments := make([]time.Duration, len(f.all))
-	for i := range moments {
-		moments[i] = time.Duration(random.Int64N(int64(period)))
-	}
-	slices.Sort(moments)
-	for i, s := range f.all {
-		if err := pause(f.ctx, moments[i]-time.Since(start)); err != nil {
+	for _, due := range f.schedule(period) {
+		if err := pause(f.ctx, due.moment-time.Since(start)); err != nil {
 			return err
 		}
-		f.underWay.Add(1)
-		s.timedSince.Store(new(time.Now()))
-		if err := s.send(); err != nil {
+		if err := due.sensor.report(); err != nil {
 			return err
 		}
 	}
 	return pause(f.ctx, period-time.Since(start))
 }
 
-// takeWaits returns how many nanoseconds the events of sendEach have waited for their PUBACK, and forgets them.
-func (f *sensors) takeWaits() []int64 {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	waits := f.waits
-	f.waits = nil
-	return waits
+// A dueReport is a sensor's report at a moment within a period.
+type dueReport struct {
+	moment time.Duration
+	sensor *sensor
+}
+
+// schedule returns the reports of the coming period in their order. In the first period every sensor
+// reports once, so that its channels exist. A sensor on a timer then keeps its random moment.
+// The others become a Poisson process with one report a period on average.
+func (f *sensors) schedule(period time.Duration) []dueReport {
+	first := f.periods == 0
+	random := rand.New(rand.NewPCG(2, uint64(f.periods)))
+	gap := func() time.Duration { return time.Duration(random.ExpFloat64() * float64(period)) }
+	f.periods++
+	var reports []dueReport
+	for _, s := range f.all {
+		if first {
+			s.next = time.Duration(random.Int64N(int64(period)))
+		}
+		for s.next < period {
+			reports = append(reports, dueReport{s.next, s})
+			switch {
+			case !s.habit.random:
+				s.next += period
+			case first:
+				s.next = period + gap()
+			default:
+				s.next += gap()
+			}
+		}
+		s.next -= period
+	}
+	slices.SortFunc(reports, func(a, b dueReport) int { return cmp.Compare(a.moment, b.moment) })
+	return reports
 }
 
 // sendLast has the first sensor send one event, and returns how many it has sent in all.
 func (f *sensors) sendLast(ctx context.Context) (int64, error) {
 	first := f.all[0]
-	f.underWay.Add(1)
-	if err := first.send(); err != nil {
+	if err := first.report(); err != nil {
 		return 0, err
 	}
 	if err := f.drain(ctx); err != nil {
@@ -160,20 +188,14 @@ func (f *sensors) drain(ctx context.Context) error {
 	return nil
 }
 
-// handle counts an acknowledgement, and sends the next event in its place.
-func (s *sensor) handle(_ *client, h mqtt.Header, _ []byte) error {
-	if h.Type != mqtt.PUBACK {
-		return fmt.Errorf("a device got %v", h.Type)
-	}
+// acknowledged counts the acknowledgement of a message. At saturation it sends the next report in its place.
+func (s *sensor) acknowledged(sent time.Time) error {
 	f := s.fleet
 	f.acked.Add(1)
-	if f.sending.Load() {
-		return s.send()
-	}
-	if sent := s.timedSince.Swap(nil); sent != nil {
-		f.mu.Lock()
-		f.waits = append(f.waits, int64(time.Since(*sent)))
-		f.mu.Unlock()
+	if !f.saturating.Load() {
+		f.ackWaits.add(time.Since(sent))
+	} else if err := s.report(); err != nil {
+		return err
 	}
 	if f.underWay.Add(-1) == 0 {
 		select {
@@ -184,25 +206,55 @@ func (s *sensor) handle(_ *client, h mqtt.Header, _ []byte) error {
 	return nil
 }
 
-// send writes the next event, in a TLS record of its own.
-func (s *sensor) send() error {
+// report sends the next five readings: as one JSON object, or as five bare numbers without a pause between them.
+func (s *sensor) report() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	payload := append(s.publish.Payload[:0], '{')
+	s.sent++
+	s.fleet.reports.Add(1)
+	for i := range s.tenths {
+		s.tenths[i] += s.random.IntN(5) - 2
+	}
+	if !s.habit.fiveTopics {
+		s.payload = s.appendObject(s.payload[:0])
+		return s.send(s.topics[0])
+	}
+	for i, topic := range s.topics {
+		s.payload = s.appendValue(s.payload[:0], i)
+		if err := s.send(topic); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// send sends s.payload. The caller holds s.mu.
+func (s *sensor) send(topic string) error {
+	f := s.fleet
+	f.messages.Add(1)
+	if s.habit.guarantee != atMostOnce {
+		f.underWay.Add(1)
+	}
+	if f.timeDelivery {
+		s.undelivered.push(time.Now())
+	}
+	return s.link.send(s, topic, s.payload)
+}
+
+func (s *sensor) appendObject(b []byte) []byte {
+	b = append(b, '{')
 	for i, field := range sensorFields {
 		if i > 0 {
-			payload = append(payload, ',')
+			b = append(b, ',')
 		}
-		s.tenths[i] += s.random.IntN(5) - 2
-		payload = append(payload, '"')
-		payload = append(payload, field...)
-		payload = append(payload, `":`...)
-		payload = strconv.AppendFloat(payload, float64(s.tenths[i])/10, 'f', -1, 64)
+		b = append(b, '"')
+		b = append(b, field...)
+		b = append(b, `":`...)
+		b = s.appendValue(b, i)
 	}
-	s.publish.Payload = append(payload, '}')
-	s.sent++
-	s.publish.PacketID = uint16(s.sent%1000 + 1)
-	s.packet = s.publish.Append(s.packet[:0], version)
-	_, err := s.c.tls.Write(s.packet)
-	return s.c.unlessLeaving(err)
+	return append(b, '}')
+}
+
+func (s *sensor) appendValue(b []byte, field int) []byte {
+	return strconv.AppendFloat(b, float64(s.tenths[field])/10, 'f', -1, 64)
 }
