@@ -41,6 +41,26 @@ func (c *conn) Wake() {
 	c.kickLocked()
 }
 
+// Take is part of engine.Taker: a client that keeps up gets an entry without the pump.
+func (c *conn) Take(e engine.Entry) bool {
+	o := &c.out
+	o.mu.Lock()
+	if o.cursor != e.Offset-1 || o.pumping || o.hold > 0 || o.retained > 0 || !c.mayReadQueueLocked() {
+		o.mu.Unlock()
+		return false
+	}
+	sent, taken := c.sendEntryLocked(&e)
+	if taken {
+		o.cursor = e.Offset
+	}
+	o.mu.Unlock()
+	c.b.outbound.reclaim()
+	if taken && !sent {
+		c.sess.Ack(e.Offset)
+	}
+	return taken
+}
+
 // Lost is part of engine.Sink: the session is held no longer.
 func (c *conn) Lost(why error) {
 	e := endTakeover

@@ -80,8 +80,8 @@ type Message struct {
 	// NeverRefused is for a message that its sender cannot repeat, such as a will. A full queue that would
 	// refuse it takes it up to twice its limit. Beyond that it is dropped for that session, and counted.
 	NeverRefused bool `cbor:",omitempty"`
-	// Paced says that its publisher is not held up by the acknowledgement. Unless a client's
-	// session queues the message, it may then wait for PacedDelay, to share a sync with others.
+	// Paced says that its publisher is not held up by the acknowledgement. The commit may then wait
+	// for PacedDelay, to share a sync with others. No connected client gets the message later for that.
 	Paced bool `cbor:",omitempty"`
 	// Replayed says that a bridge has only sent the topic's retained message again. It is no new reading.
 	Replayed bool `cbor:",omitempty"`
@@ -168,10 +168,18 @@ type Sink interface {
 	Lost(why error)
 }
 
+// A Taker is a Sink that can send an entry without a Read, which saves waking a goroutine.
+type Taker interface {
+	// Take offers the newest entry of the queue, and reports whether that counts as read now. It must
+	// decline unless it has read the entry with the offset before, and no Read is under way. Wake follows then.
+	Take(Entry) bool
+}
+
 // An Offset is the position of an entry in the queue of a session: 1, 2, 3, …
-// without gaps. It is durable, so that a packet identifier derived from it is
-// the same after a crash. In a session with several parts, offsets only rise, and
-// hold for one Claim; its entries have a PacketID instead.
+// It is durable, so that a packet identifier derived from it is the same after a crash,
+// and is never used for another message. A client's queue may skip some after a crash.
+// In a session with several parts, offsets only rise, and hold for one Claim; its
+// entries have a PacketID instead.
 type Offset uint64
 
 // An Entry is one queued message of a persistent session.
@@ -330,7 +338,8 @@ type Session interface {
 
 	// Read appends to dst queued entries after the given offset, in order, at
 	// most cap(dst)-len(dst) of them. Expired messages are passed over and gone.
-	// It may leave out entries for which Wake is yet to be called.
+	// It may leave out entries for which Wake is yet to be called. A client may
+	// get a Paced message with QoS 1 before that is durable, and so again after a crash.
 	Read(ctx context.Context, after Offset, dst []Entry) ([]Entry, error)
 
 	// Ack removes an entry, or a Delivery.Ticket: PUBACK or PUBCOMP was received.

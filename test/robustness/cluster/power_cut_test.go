@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/keepmq/keepmq/internal/base/sleep"
+	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
 
@@ -57,6 +58,56 @@ type pacedFleet struct {
 	mu      sync.Mutex // guards the fields below
 	acked   []int64
 	delayed int // acknowledgements that took long enough to have waited for others
+
+	received map[string]bool   // by the back end
+	byID     map[uint16]string // what each packet identifier has stood for
+	reused   error
+}
+
+// receive is a back end with a persistent session. It reads until the connection ends.
+func (f *pacedFleet) receive(c *conn) {
+	defer c.Close()
+	for {
+		p, err := next[*mqtt.Publish](c)
+		if err != nil {
+			return
+		}
+		payload := string(p.Payload)
+		f.mu.Lock()
+		if before, used := f.byID[p.PacketID]; used && before != payload {
+			f.reused = fmt.Errorf("packet identifier %d has stood for %s and for %s", p.PacketID, before, payload)
+		}
+		f.byID[p.PacketID] = payload
+		// It is slow with some, so that a power cut finds them unacknowledged. Those count once they come again.
+		taken := p.PacketID%10 != 0 || p.Dup
+		f.received[payload] = f.received[payload] || taken
+		f.mu.Unlock()
+		if taken {
+			c.send(&mqtt.Ack{Type: mqtt.PUBACK, PacketID: p.PacketID})
+		}
+	}
+}
+
+// connectBackEnd returns a connection that receive is reading.
+func (f *pacedFleet) connectBackEnd(s *site, reading *sync.WaitGroup) *conn {
+	c := s.nodes[0].client(s.users[0].resuming("back-end"))
+	if !c.resumed {
+		must(s.t, c.subscribe("fed", 1))
+	}
+	reading.Go(func() { f.receive(c) })
+	return c
+}
+
+// checkReceived returns an error unless the back end has each acknowledged number.
+func (f *pacedFleet) checkReceived() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, number := range f.acked {
+		if !f.received[fmt.Sprint(number)] {
+			return fmt.Errorf("%d was acknowledged, and the back end lacks it", number)
+		}
+	}
+	return f.reused
 }
 
 // report sends a number every second, until the connection ends.
@@ -83,6 +134,7 @@ func (f *pacedFleet) reportUntilPowerCut(s *site, events int64) {
 	ctx, stop := context.WithCancel(s.t.Context())
 	defer stop()
 	goal := f.sent.Load() + events
+	f.connectBackEnd(s, &reporting)
 	for i := range devices {
 		c := s.nodes[i%len(s.nodes)].client(s.users[0].as(s.name()))
 		reporting.Go(func() { f.report(ctx, c, time.Duration(i)*time.Second/devices) })
@@ -125,7 +177,7 @@ func TestPowerCutKeepsPacedEvents(t *testing.T) {
 			s := start(t, options{loopDisks: true, noProxy: true})
 			s.nodes[0].keepmq("history", "set", "--topic", "fed", "--org", s.users[0].org)
 			s.nodes[0].keepmq("history", "enable", "--org", s.users[0].org)
-			var fleet pacedFleet
+			fleet := pacedFleet{received: map[string]bool{}, byID: map[uint16]string{}}
 			for _, events := range []int64{120, 300} {
 				s.served(s.nodes...)
 				fleet.reportUntilPowerCut(s, events)
@@ -134,6 +186,11 @@ func TestPowerCutKeepsPacedEvents(t *testing.T) {
 				}
 				await(t, "the history is complete", func() error { return fleet.checkRecorded(s.nodes[0]) })
 			}
+			s.served(s.nodes...)
+			var reading sync.WaitGroup
+			defer reading.Wait()
+			defer fleet.connectBackEnd(s, &reading).Close()
+			await(t, "the back end has every message", fleet.checkReceived)
 			must(t, expect(fleet.delayed > len(fleet.acked)/10, "only %d of %d events waited for a shared sync", fleet.delayed, len(fleet.acked)))
 		})
 	}

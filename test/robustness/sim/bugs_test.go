@@ -63,6 +63,14 @@ var bugs = []bug{
 		edit{"internal/cluster/sessionlink/serve.go", "n.stored[f.number]", "n.stored[f.number] && !BUG"},
 	},
 	{
+		"offsets-not-reserved", `loss:`, `[345] nodes`,
+		edit{"internal/storage/engine/embedded/early.go", "	return c\n}\n\n// reserving", "	if BUG { return s.cursor }; return c\n}\n\n// reserving"},
+	},
+	{
+		"early-entry-not-written", `loss:|history:`, `nodes`,
+		edit{"internal/storage/engine/embedded/early.go", "if s.isRemoved(e.offset)", "if s.isRemoved(e.offset) || BUG"},
+	},
+	{
 		"follower-misses-subscription", `loss:|history:`, `[345] nodes`,
 		insert("internal/storage/engine/embedded/follower.go", "k, err := parseKey(c.key)", "if BUG && k.kind == keySub { return nil }"),
 	},

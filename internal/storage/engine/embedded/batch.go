@@ -22,6 +22,11 @@ type batch struct {
 	gaps      []*gaps  // that have changed
 	charges   []charge // what it has of the pool, of each organisation once
 	expiry    int64    // the earliest in it, in milliseconds; 0: none
+
+	// See delay.go.
+	touches int  // of cursors
+	delayed int  // how many of its changes may wait
+	overdue bool // their time is up
 }
 
 func (b *batch) empty() bool {
@@ -110,6 +115,7 @@ func (l *loop) seal(b *batch) {
 	if l.failed() != nil {
 		l.refuse(b)
 	}
+	l.writeEarlyEntries()
 	l.sealPacks(b)
 	l.sealGaps(b)
 	l.sealReceipts(b)
@@ -119,7 +125,8 @@ func (l *loop) seal(b *batch) {
 			continue
 		}
 		l.key = numberKey(l.key[:0], keyCursor, s.o.id, s.number)
-		l.value = s.cursor.append(l.value[:0])
+		c := s.cursorToStore(b)
+		l.value = c.append(l.value[:0])
 		b.set(l.key, l.value)
 		l.watchLevel(s)
 		s.recount()
@@ -158,6 +165,7 @@ func (l *loop) touchOrg(o *org) {
 
 // touch has the cursor of s written with the batch being built.
 func (l *loop) touch(s *session) {
+	l.building.touches++
 	if !s.dirty && !s.gone {
 		s.dirty = true
 		l.building.dirty = append(l.building.dirty, s)

@@ -344,6 +344,7 @@ func (l *loop) let(h *handle, c engine.Close) (kept bool) {
 		return kept
 	}
 	s.expiry, s.closed = c.Expiry, now
+	l.unreserveOffsets(s)
 	l.store(s)
 	l.expire(s)
 	l.holderLeft(s)
@@ -364,6 +365,7 @@ func (l *loop) letGo() {
 			s.release()
 			if s.persistent && !s.mayStayHeld() {
 				s.closed = l.e.now()
+				l.unreserveOffsets(s)
 				l.store(s)
 			}
 			h.sink.Lost(errClosed())

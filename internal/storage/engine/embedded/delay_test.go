@@ -84,7 +84,7 @@ func TestNobodyElseWaitsForPacedMessages(t *testing.T) {
 	for name, next := range map[string]func(*recordedEngine){
 		"a publisher that waits": func(e *recordedEngine) { e.send("a", "2", false) },
 		"a client's queue":       func(e *recordedEngine) { e.send("command", "2", true) },
-		"a large message":        func(e *recordedEngine) { e.send("a", strings.Repeat("2", 10_000), true) },
+		"many bytes":             func(e *recordedEngine) { e.send("a", strings.Repeat("2", 5<<20), true) },
 		"a new connection": func(e *recordedEngine) {
 			e.send("a", "2", true)
 			claim(e.t, e.Engine, "new", time.Hour, new(quiet))
@@ -109,6 +109,49 @@ func TestNobodyElseWaitsForPacedMessages(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The reader of QoS 0 asks for the queue before each batch, and clean sessions come and go all the time.
+func TestNothingCommitsForThoseWhoDoNotWait(t *testing.T) {
+	for name, next := range map[string]func(*recordedEngine){
+		"a clean session":                      func(e *recordedEngine) { subscribe(e.t, claim(e.t, e.Engine, "clean", 0, new(quiet)), "#", 1) },
+		"a part of the server that catches up": func(e *recordedEngine) { e.recorder.Forget(0, func(error) {}) },
+		"a retained message with QoS 0": func(e *recordedEngine) {
+			m := msg(e.t, "state", "on", 0)
+			m.Retain = true
+			e.Publish(e.t.Context(), m, nil)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				e := openRecorded(t, vfs.NewMem())
+				e.send("a", "1", true)
+				next(e)
+				e.wantAcked(engine.PacedDelay-time.Millisecond, 0)
+				e.wantAcked(time.Millisecond, 1)
+			})
+		})
+	}
+}
+
+func TestPacedQoS2SharesBothCommits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := openRecorded(t, vfs.NewMem())
+		device, m := claim(t, e.Engine, "device", time.Hour, new(quiet)), msg(t, "a", "1", 2)
+		m.Paced = true
+		count := func(error) { e.acked.Add(1) }
+		device.Publish(t.Context(), m, 7, count)
+		e.wantAcked(engine.PacedDelay-time.Millisecond, 0)
+		e.wantAcked(time.Millisecond, 1)
+		device.Forget(7, count)
+		e.wantAcked(engine.PacedDelay-time.Millisecond, 1)
+		e.wantAcked(time.Millisecond, 2)
+
+		// A connected client gets such a message only after the commit.
+		subscribe(t, claim(t, e.Engine, "live", 0, new(quiet)), "#", 2)
+		device.Publish(t.Context(), m, 8, count)
+		e.wantAcked(0, 3)
+	})
 }
 
 func TestPowerCutKeepsAcknowledgedPacedMessages(t *testing.T) {

@@ -4,7 +4,8 @@
 // What it promises is what package engine promises. A callback with nil means
 // that one write-ahead log sync covers everything it stands for. Whoever waits
 // while a sync is under way is served by the next one, all together. So a lone
-// publisher waits for exactly one sync. Only a paced one waits for a timer too (delay.go).
+// publisher waits for exactly one sync. Changes that hold nobody up wait for a timer too (delay.go),
+// and connected clients may read their messages meanwhile (early.go).
 //
 // How it is built. Everything that must be kept passes, in order, through one
 // goroutine, the loop. It alone changes sessions, subscriptions and queues, it
@@ -164,9 +165,12 @@ type Engine struct {
 	firstNumber uint64       // numbers up to this one are from before this start
 	ticketBytes atomic.Int64 // see Limits.Shared
 
-	orgs     sync.Map // engine.PartitionID → *org
-	numbers  atomic.Uint64
-	recent   atomic.Int64 // bytes in all tails
+	orgs    sync.Map // engine.PartitionID → *org
+	numbers atomic.Uint64
+	recent  atomic.Int64 // bytes in all tails
+
+	retainedSizes atomic.Int64 // see overlay.allSizes
+
 	deleting atomic.Int64 // calls that wait for a deletion to be durable
 	wipes    wipes
 	synced   engine.Durations

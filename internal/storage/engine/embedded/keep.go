@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -51,7 +52,9 @@ func (p *publication) run(l *loop) {
 	if p.retains {
 		p.keepRetained(l)
 	}
-	p.written()
+	if !p.hasEarly {
+		p.written()
+	}
 	if p.wait {
 		l.noteStored(p.origin)
 		l.wait(p)
@@ -63,7 +66,7 @@ func (p *publication) run(l *loop) {
 // refuse tells that nothing was kept, once all before it is finished.
 func (p *publication) refuse(l *loop, err error) {
 	p.unreserve()
-	p.refused = true
+	p.refused, p.delayed = true, false
 	if p.packetID != 0 {
 		p.from.refused.add(p.packetID) // before its publisher hears of it
 	}
@@ -80,34 +83,42 @@ func (r *refusal) finish(l *loop, _ error) { r.p.finish(l, r.err) }
 // keep writes the queue entries. A message that one session needs stands in the
 // entry; one that several need, or that may go to another member of a group, is written apart.
 func (p *publication) keep(l *loop) {
-	p.offsets = p.one[:0]
-	if len(p.kept) > 1 {
-		p.offsets = make([]engine.Offset, 0, len(p.kept))
+	p.offsets = p.one[:]
+	if len(p.kept) != 1 {
+		p.offsets = make([]engine.Offset, len(p.kept))
 	}
-	here := 0
-	for i := range p.kept {
-		if !p.kept[i].s.gone {
-			here++
-		}
-	}
-	p.inline = here == 1 && !p.shared
-	if here > 0 && !p.inline {
-		l.key = numberKey(l.key[:0], keyMessage, p.o.id, p.number)
-		r := sealedRecord{message: p.number, expires: p.expires, sealed: p.sealed}
-		l.value = r.append(l.value[:0])
-		l.building.set(l.key, l.value)
-		l.refs.add(l.building, refKey{p.o.id, p.number}, here)
-	}
+	stored := 0
 	for i := range p.kept {
 		t := &p.kept[i]
-		if t.s.gone {
+		switch {
+		case t.s.gone:
 			t.s.unreserve(p.size)
 			t.s.totals().add(-1, -p.size)
-			p.offsets = append(p.offsets, 0)
-			continue
+			p.delayed = false // another member of its group may wait for it
+		case p.mayBeEarly(t):
+			p.offsets[i], p.hasEarly = p.keepEarly(l, t), true
+		default:
+			stored++
+			p.inline = stored == 1 && t.group == nil
 		}
-		p.offsets = append(p.offsets, p.keepFor(l, t))
 	}
+	if stored > 0 && !p.inline {
+		p.writeApart(l, stored)
+	}
+	for i := range p.kept {
+		if t := &p.kept[i]; !t.s.gone && p.offsets[i] == 0 {
+			p.offsets[i] = p.keepFor(l, t)
+		}
+	}
+}
+
+// writeApart writes the message under a key of its own, for so many entries.
+func (p *publication) writeApart(l *loop, entries int) {
+	l.key = numberKey(l.key[:0], keyMessage, p.o.id, p.number)
+	r := sealedRecord{message: p.number, expires: p.expires, sealed: p.sealed}
+	l.value = r.append(l.value[:0])
+	l.building.set(l.key, l.value)
+	l.refs.add(l.building, refKey{p.o.id, p.number}, entries)
 }
 
 // rechoose gives the message to another member of each group whose chosen one has ended meanwhile.
@@ -123,34 +134,58 @@ func (p *publication) rechoose(l *loop) {
 // keepFor writes the entry of one session.
 func (p *publication) keepFor(l *loop, t *target) engine.Offset {
 	t.s.backfill.precede(l, p)
-	e := entryRecord{meta: p.metaFor(t.s), qos: min(p.qos, t.qos), retain: p.retain && t.rap, ids: t.ids}
-	if p.inline {
-		e.sealed = p.sealed
-	}
-	if t.group != nil {
-		e.group = t.group.key
-	}
+	e := p.entryFor(t, p.metaFor(t.s))
 	o, packing := l.queueEntry(t.s, &e)
 	p.packing = packing
 	return o
 }
 
+// entryFor returns the record of the entry in one queue.
+func (p *publication) entryFor(t *target, m meta) entryRecord {
+	e := entryRecord{meta: m, qos: min(p.qos, t.qos), retain: p.retain && t.rap, ids: t.ids}
+	if m.inline {
+		e.sealed = p.sealed
+	}
+	if t.group != nil {
+		e.group = t.group.key
+	}
+	return e
+}
+
+// recentFor returns the same entry as it is kept in memory.
+func (p *publication) recentFor(t *target, o engine.Offset, m meta) recent {
+	m.shared = t.group != nil
+	how := engine.Delivery{QoS: min(p.qos, t.qos), Retain: p.retain && t.rap, IDs: t.ids}
+	return recent{offset: o, message: p.message, meta: m, delivery: how}
+}
+
 // queueEntry writes the next entry of a queue, in which room is reserved. It
 // returns the pack that the entry is in, or nil.
 func (l *loop) queueEntry(s *session, e *entryRecord) (engine.Offset, *packing) {
-	offset := s.cursor.next
-	s.cursor.next++
-	s.cursor.count++
-	s.cursor.bytes += e.size
-	l.touch(s)
+	offset := l.nextOffset(s, e.size)
 	if e.packable() {
 		return offset, l.pack(s, offset, e)
 	}
-	l.key = queueKey(l.key[:0], s.o.id, s.number, offset)
+	l.writeEntry(s, offset, e)
+	return offset, nil
+}
+
+// nextOffset counts one more entry in a queue, and returns its offset.
+func (l *loop) nextOffset(s *session, size int64) engine.Offset {
+	offset := s.cursor.next
+	s.cursor.next++
+	s.cursor.count++
+	s.cursor.bytes += size
+	l.touch(s)
+	return offset
+}
+
+// writeEntry writes an entry under a key of its own.
+func (l *loop) writeEntry(s *session, o engine.Offset, e *entryRecord) {
+	l.key = queueKey(l.key[:0], s.o.id, s.number, o)
 	l.value = e.append(l.value[:0])
 	l.building.set(l.key, l.value)
 	l.index(e.expires, l.key)
-	return offset, nil
 }
 
 func (p *publication) meta() meta {
@@ -221,11 +256,9 @@ func (p *publication) show(l *loop) {
 			continue
 		}
 		t := &p.kept[i]
-		r := recent{offset: o, message: p.message, meta: p.metaFor(t.s)}
-		r.meta.shared = t.group != nil
-		r.delivery = engine.Delivery{QoS: min(p.qos, t.qos), Retain: p.retain && t.rap, IDs: t.ids}
-		t.s.visible(r, p.message != nil)
-		l.wakeUp(t.s)
+		if t.s.visible(p.recentFor(t, o, p.metaFor(t.s)), p.message != nil) {
+			l.wakeUp(t.s)
+		}
 	}
 	if p.packetID != 0 {
 		p.deliver(p.message)
@@ -257,7 +290,10 @@ type packetForget struct {
 	h        *handle
 	packetID uint16
 	done     func(error)
+	delayed  bool
 }
+
+func (f *packetForget) isDelayed() bool { return f.delayed }
 
 // Forget removes a recorded packet identifier.
 func (h *handle) Forget(packetID uint16, done func(error)) {
@@ -266,15 +302,37 @@ func (h *handle) Forget(packetID uint16, done func(error)) {
 		tell(done, nil)
 		return
 	}
-	if !h.s.o.e.loop.follow(&packetForget{h, packetID, done}) {
+	l, f := h.s.o.e.loop, &packetForget{h: h, packetID: packetID, done: done}
+	var taken bool
+	switch {
+	case f.isCatchingUp():
+		f.delayed = true
+		taken = l.delay(f)
+		l.runDelayed()
+	case packetID != 0 && h.paced:
+		f.delayed = true
+		taken = l.delay(f)
+	default:
+		taken = l.follow(f)
+	}
+	if !taken {
 		tell(done, errClosed())
 	}
+}
+
+// isCatchingUp reports whether a part of the server only waits until it can read all that was published.
+func (f *packetForget) isCatchingUp() bool {
+	return f.packetID == 0 && f.h.s.id.Owner.Kind == auth.System
 }
 
 func (f *packetForget) run(l *loop) {
 	s := f.h.s
 	if !f.h.held() {
 		l.after(&told{f.done, engine.ErrLost})
+		return
+	}
+	if f.isCatchingUp() && s.durable == s.cursor.next-1 {
+		f.finish(l, l.failed())
 		return
 	}
 	if _, ok := s.received[f.packetID]; ok {

@@ -36,8 +36,10 @@ type loop struct {
 	pool   pool
 	closed bool
 
-	delayed    int         // ops at the start of the queue that may still wait; see delay.go
-	delayTimer *time.Timer // ends their wait
+	// See delay.go.
+	delayed    int         // ops at the start of the queue that may still wait
+	delayTimer *time.Timer // ends their wait, and that of the batch being built; nil: it does not run
+	overdue    bool        // nothing may wait any longer
 
 	// Of who has the turn.
 	spare     []op
@@ -45,6 +47,7 @@ type loop struct {
 	committed *batch // with the writer; nil: none
 	finishing *batch // whose finishers are being told; nil: none
 	reuse     *batch
+	early     []earlyEntry
 	sequence  uint64
 	completed uint64 // the sequence of the last batch that was written
 	refs      refs
@@ -172,20 +175,20 @@ func (l *loop) main() {
 
 // inPlace does an op in the place of the loop if that sleeps and nothing waits for it: to
 // wake it and be woken by it costs more than most of them. What has to be written is the
-// loop's again.
-func (l *loop) inPlace(o op) bool {
+// loop's again. With overtakes, the op may go before the delayed ones in the queue.
+func (l *loop) inPlace(o op, overtakes bool) bool {
 	if !l.turn.TryLock() {
 		return false
 	}
 	defer l.turn.Unlock()
 	l.mu.Lock()
-	first := !l.closed && len(l.queue) == 0
+	first := !l.closed && (len(l.queue) == 0 || overtakes && !l.hasWork())
 	l.mu.Unlock()
 	if !first {
 		return false
 	}
-	o.run(l)
-	if !l.building.empty() {
+	l.run(o)
+	if l.isDue() {
 		l.rouse()
 	}
 	return true
@@ -225,15 +228,20 @@ func (l *loop) take() {
 		l.mu.Unlock()
 		return
 	}
-	if l.delayed > 0 {
-		l.delayed = 0
-		l.delayTimer.Stop()
-	}
-	ops := l.queue
+	ops, overdue := l.queue, l.overdue
 	l.queue, l.enough, l.urgent = l.spare[:0], 0, false
+	l.delayed, l.overdue = 0, false
 	l.mu.Unlock()
+	l.runAll(ops)
+	if overdue && !l.building.empty() {
+		l.building.overdue = true
+	}
+}
+
+// runAll runs ops that were taken from the queue, and keeps their space.
+func (l *loop) runAll(ops []op) {
 	for i, o := range ops {
-		o.run(l)
+		l.run(o)
 		ops[i] = nil
 	}
 	l.spare = ops
@@ -242,9 +250,10 @@ func (l *loop) take() {
 	}
 }
 
-// dispatch hands the batch being built to the writer if that is free.
+// dispatch hands the batch being built to the writer, if it is due and that is free.
 func (l *loop) dispatch() {
-	for l.committed == nil && !l.building.empty() {
+	for l.committed == nil && l.isDue() {
+		l.cancelDelay()
 		b := l.building
 		l.seal(b)
 		l.committed = b
@@ -332,7 +341,7 @@ func (w waiter) finish(_ *loop, err error) { w.result <- err }
 
 // do runs an op and waits for its result.
 func (l *loop) do(ctx context.Context, o op, w waiter) error {
-	if !l.inPlace(o) && !l.enqueue(o) {
+	if !l.inPlace(o, false) && !l.enqueue(o) {
 		return errClosed()
 	}
 	select {

@@ -76,7 +76,7 @@ func newOrg(e *Engine, id engine.PartitionID) *org {
 		groups:   map[groupKey]*group{},
 		unsaved:  map[uint64]int64{},
 		wills:    map[engine.SessionID]will{},
-		retained: overlay{pending: map[string]*publication{}, slots: map[string]*slot{}},
+		retained: overlay{pending: map[string]*publication{}, slots: map[string]*slot{}, allSizes: &e.retainedSizes},
 	}
 	o.name, o.partition = id.Split()
 	o.layout.Store(new(engine.Layout))

@@ -46,13 +46,14 @@ type publication struct {
 	neverRefused bool  // see engine.Message
 	yielding     int64 // entries that it has added to org.yielding until it is finished
 
-	refused bool            // nothing of it is kept; of the loop
-	inline  bool            // the message stands in its only entry
-	packing *packing        // with others, in here; nil: it does not
-	offsets []engine.Offset // of the entries in kept; 0: none
-	one     [1]engine.Offset
-	wait    bool
-	delayed bool // see mayDelay
+	refused  bool            // nothing of it is kept; of the loop
+	inline   bool            // the message stands in its only entry
+	packing  *packing        // with others, in here; nil: it does not
+	offsets  []engine.Offset // of the entries in kept; 0: none
+	one      [1]engine.Offset
+	wait     bool
+	delayed  bool // see mayDelay
+	hasEarly bool // some of its entries are early
 }
 
 // Publish routes a message of a sender without a session.
@@ -70,6 +71,7 @@ func (e *Engine) Publish(ctx context.Context, m *engine.Message, done func(error
 
 // Publish routes a message.
 func (h *handle) Publish(ctx context.Context, m *engine.Message, packetID uint16, done func(error)) {
+	h.paced = m.Paced
 	switch o := h.s.o; {
 	case !h.held():
 		tell(done, engine.ErrLost)
@@ -303,8 +305,7 @@ func (p *publication) frees(m *engine.Message) bool {
 // reserveRetained makes room for the retained message: before anybody gets it,
 // for what is refused to its publisher goes to nobody.
 func (p *publication) reserveRetained(ctx context.Context, stays bool) (err error) {
-	p.mayWait()
-	if p.slot, err = p.o.enter(ctx, p.topic.String()); err != nil || !stays {
+	if p.slot, err = p.o.enter(ctx, p.topic.String(), p); err != nil || !stays {
 		return err
 	}
 	if err = p.o.reserveRetained(p.slot, p.retainedSize()); err != nil {
@@ -338,11 +339,13 @@ func (p *publication) send() {
 		o.retained.Lock()
 		o.retained.pending[p.topic.String()] = p
 	}
-	give := l.follow
+	hurry := p.delayed && hasConnectedClient(p.kept)
+	var ok bool
 	if p.delayed {
-		give = l.delay
+		ok = l.delay(p)
+	} else {
+		ok = l.follow(p)
 	}
-	ok := give(p)
 	if retains {
 		if !ok {
 			delete(o.retained.pending, p.topic.String())
@@ -358,5 +361,7 @@ func (p *publication) send() {
 		tell(done, errClosed())
 	case !wait:
 		tell(done, nil)
+	case hurry:
+		l.runDelayed()
 	}
 }

@@ -57,7 +57,7 @@ func keepMissed(ctx context.Context, from *handle, missed []*session, m *engine.
 		}
 		received := millis(s.o.e.now())
 		s.awaitGate(ctx)
-		s.queueQoS0(ctx, m, received, func(err error) {
+		s.queueQoS0(ctx, m, received, true, func(err error) {
 			if err != nil {
 				s.o.e.loop.enqueue(missedDrop{s: s, published: received})
 			}
@@ -66,7 +66,7 @@ func keepMissed(ctx context.Context, from *handle, missed []*session, m *engine.
 }
 
 // queueQoS0 appends a message to this queue alone. As in its holder's memory, it does not expire there.
-func (s *session) queueQoS0(ctx context.Context, m *engine.Message, received int64, done func(error)) {
+func (s *session) queueQoS0(ctx context.Context, m *engine.Message, received int64, delayed bool, done func(error)) {
 	if err := s.o.fetchKey(ctx); err != nil {
 		done(err)
 		return
@@ -86,6 +86,7 @@ func (s *session) queueQoS0(ctx context.Context, m *engine.Message, received int
 		done(err)
 		return
 	}
+	p.delayed = delayed && len(p.crowded) == 0
 	p.send()
 }
 
@@ -130,7 +131,7 @@ func (e *Engine) Requeue(ctx context.Context, id engine.SessionID, messages []en
 	results := make(chan error, len(messages))
 	for _, m := range messages {
 		m.Org = s.o.name
-		s.queueQoS0(ctx, &m, m.Received, func(err error) { results <- err })
+		s.queueQoS0(ctx, &m, m.Received, false, func(err error) { results <- err })
 	}
 	for range messages {
 		select {

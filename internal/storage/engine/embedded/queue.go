@@ -28,7 +28,7 @@ func (h *handle) Read(ctx context.Context, after engine.Offset, dst []engine.Ent
 	for len(dst) < cap(dst) {
 		from = max(from, s.low)
 		if from > s.durable {
-			break
+			return s.readEarly(from, dst), nil
 		}
 		if len(s.tail) > 0 && s.tail[0].offset <= from {
 			dst, from = s.readTail(from, dst)
@@ -81,16 +81,21 @@ func (s *session) read(dst []engine.Entry, r stored) []engine.Entry {
 	if r.meta.shared && s.decline(&r) {
 		return dst
 	}
-	if s.inflight == nil {
-		s.inflight = map[engine.Offset]meta{}
-	}
-	s.inflight[r.offset] = r.meta
+	s.noteInFlight(r.offset, r.meta)
 	e := engine.Entry{
 		Offset: r.offset, Message: r.message, Delivery: r.delivery,
 		Sent: r.offset <= s.sent, Released: r.released, StaleID: r.offset <= s.staleIDsUpTo,
 	}
 	s.sent = max(s.sent, r.offset)
 	return append(dst, e)
+}
+
+// noteInFlight lets the holder acknowledge an entry. The caller holds mu.
+func (s *session) noteInFlight(o engine.Offset, m meta) {
+	if s.inflight == nil {
+		s.inflight = map[engine.Offset]meta{}
+	}
+	s.inflight[o] = m
 }
 
 // readTail reads from memory. The caller holds mu.
@@ -234,12 +239,12 @@ func (h *handle) Ack(o engine.Offset) {
 	if !ok {
 		return
 	}
-	r, crowded := &removal{s: h.s, h: h, offset: o, meta: m}, h.s.crowded()
+	l, r, crowded := h.s.o.e.loop, &removal{s: h.s, h: h, offset: o, meta: m}, h.s.crowded()
 	if h.s.id.Owner.Kind == auth.System && !crowded {
-		h.s.o.e.loop.delay(r) // in a cluster, every commit is a sync
-		return
+		l.delay(r)
+	} else if !l.inPlace(r, true) { // publishers may need the room before the commit
+		l.give(r, crowded)
 	}
-	h.s.o.e.loop.give(r, crowded)
 }
 
 // crowded reports whether the queue is about to be full: then publishers may wait
@@ -298,6 +303,9 @@ func (r *removal) run(l *loop) {
 	l.remove(r.s, r.offset, r.meta)
 }
 
+// isDelayed is false if retained messages wait for the room. They are queued after the commit.
+func (r *removal) isDelayed() bool { return r.s.backfill == nil }
+
 // isSent reports whether an entry may have been sent: then it is the receiver's
 // to end it, even if it expires [MQTT-3.3.2-5].
 func (s *session) isSent(o engine.Offset) bool {
@@ -325,12 +333,16 @@ func (s *session) isRemoved(o engine.Offset) bool {
 
 // erase deletes an entry that was just marked as removed.
 func (l *loop) erase(s *session, o engine.Offset, m meta) {
-	if m.pack.n > 1 {
+	switch {
+	case s.isUnwritten(o):
+		s.uncount(m.size)
+	case m.pack.n > 1:
 		l.removePacked(s, o, m)
-	} else {
+		l.unkeep(s, o, m)
+	default:
 		l.removeKey(s, o)
+		l.unkeep(s, o, m)
 	}
-	l.unkeep(s, o, m)
 	s.cursor.count--
 	s.count.Add(-1)
 	s.totals().queued.Add(-1)
@@ -351,9 +363,14 @@ func (l *loop) unkeep(s *session, o engine.Offset, m meta) {
 	if !m.inline {
 		l.refs.drop(l.building, refKey{s.o.id, m.message})
 	}
-	s.cursor.bytes -= m.size
-	s.bytes.Add(-m.size)
-	s.totals().queuedBytes.Add(-m.size)
+	s.uncount(m.size)
+}
+
+// uncount takes the bytes of a message out of the queue's totals.
+func (s *session) uncount(size int64) {
+	s.cursor.bytes -= size
+	s.bytes.Add(-size)
+	s.totals().queuedBytes.Add(-size)
 }
 
 // release is what Release does.
@@ -422,7 +439,7 @@ func (s *session) advance(l *loop) {
 // seek returns the offset of the first entry that is not removed.
 func (l *loop) seek(s *session) engine.Offset {
 	low := s.cursor.low
-	if l.failed() != nil {
+	if l.failed() != nil || low > s.durable {
 		return low
 	}
 	w, err := s.walk(context.Background(), l.e.db, low, s.durable)

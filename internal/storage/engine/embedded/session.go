@@ -42,6 +42,7 @@ type session struct {
 	part         *part // nil: the organisation has no partitions
 	received     map[uint16]struct{}
 	cursor       cursor
+	reservation  reservation
 	removed      map[engine.Offset]struct{} // of those from cursor.low on
 	backfill     *backfill                  // nil: no retained messages are on their way
 	nextSeek     int                        // size of removed at which low is looked up
@@ -72,6 +73,7 @@ type session struct {
 	durable  engine.Offset
 	sent     engine.Offset // Read has returned entries up to here
 	tail     []recent      // without gaps, up to durable; not read yet
+	early    []recent      // in order, above durable; see early.go
 	tailSize int64
 	tailPeak int                       // entries in the last tail that was read, to size the next one
 	ahead    *ahead                    // nil: nothing was read ahead
@@ -84,7 +86,7 @@ type session struct {
 	tickets  map[engine.Offset]ticket  // of a session without a queue
 }
 
-// A recent entry is one that is durable and still in memory.
+// A recent entry is one that is still in memory.
 type recent struct {
 	offset   engine.Offset
 	message  *engine.Message
@@ -137,15 +139,25 @@ func (s *session) fits(size int64) bool {
 	return s.count.Load() < s.most.Load() && s.bytes.Load()+size <= s.mostBytes.Load()
 }
 
-// visible makes an entry, which is durable now, readable.
-func (s *session) visible(r recent, held bool) {
+// visible makes an entry, which is durable now, readable. It reports whether that is still to be read.
+func (s *session) visible(r recent, held bool) (unread bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.durable = r.offset
-	if !held || r.message == nil || s.holder.Load() == nil {
-		s.dropTail()
-		return
+	if early, found := s.takeEarly(r.offset); found {
+		r = early
 	}
+	unread = r.offset > s.sent
+	if !unread || !held || r.message == nil || s.holder.Load() == nil {
+		s.dropTail()
+		return unread
+	}
+	s.addToTail(r)
+	return true
+}
+
+// addToTail keeps a durable entry in memory, if there is room. The caller holds mu.
+func (s *session) addToTail(r recent) {
 	if n := len(s.tail); n > 0 && s.tail[n-1].offset+1 != r.offset {
 		s.dropTail()
 	}
@@ -200,6 +212,7 @@ type handle struct {
 	received map[uint16]struct{}
 	matches  map[string]*match
 	last     *match
+	paced    bool // as its latest message
 
 	refused    refusedIDs
 	delivering atomic.Int32 // calls of deliverStamped

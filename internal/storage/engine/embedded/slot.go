@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -19,9 +20,19 @@ type overlay struct {
 	slots      map[string]*slot
 	dropping   int // drops of the whole organisation that are not committed: what the disk still has is not there
 
+	// sizes has what is stored for topics that were written lately and have no slot. It spares their next message the look at the disk.
+	sizes    map[string]int64
+	allSizes *atomic.Int64 // how many of those all organisations have
+
 	// What is stored, and what may be once all that is on its way is.
 	count, bytes int64
 }
+
+// These keep overlay.sizes at a few megabytes for the whole engine.
+const (
+	maxSizes           = 1 << 15
+	maxRememberedTopic = 256
+)
 
 // A slot is the room of one topic's retained message. It is there while
 // something that changes that message is on its way, so that how much is stored
@@ -29,7 +40,7 @@ type overlay struct {
 // is room before anybody gets the message. Guarded by overlay.
 type slot struct {
 	users int           // that are not finished
-	ready chan struct{} // closed when what follows is known, or err says why not
+	ready chan struct{} // closed when what follows is known, or err says why not; nil: it was known at once
 	known bool
 	err   error
 
@@ -43,13 +54,19 @@ type slot struct {
 // and what is sealed.
 func retainedSize(topic string, sealed []byte) int64 { return int64(len(topic) + len(sealed)) }
 
-// enter returns the slot of a topic. Each is left once.
-func (o *org) enter(ctx context.Context, topic string) (*slot, error) {
+// enter returns the slot of a topic. Each is left once. p, which may be nil, is told before it waits.
+func (o *org) enter(ctx context.Context, topic string, p *publication) (*slot, error) {
 	r := &o.retained
 	r.Lock()
+	r.recall(topic)
 	if s := r.slots[topic]; s != nil {
 		s.users++
+		known := s.known
 		r.Unlock()
+		if known {
+			return s, nil
+		}
+		p.mayWait()
 		err := s.wait(ctx, o.e)
 		if err != nil {
 			o.leave(topic, s)
@@ -62,6 +79,7 @@ func (o *org) enter(ctx context.Context, topic string) (*slot, error) {
 	}
 	r.slots[topic] = s
 	r.Unlock()
+	p.mayWait()
 	size, err := o.storedSize(topic)
 	r.Lock()
 	if !s.known && err == nil {
@@ -75,6 +93,29 @@ func (o *org) enter(ctx context.Context, topic string) (*slot, error) {
 	err = s.err
 	r.Unlock()
 	return s, err
+}
+
+// recall makes a topic's slot, without users, if its size is remembered.
+func (r *overlay) recall(topic string) {
+	size, found := r.sizes[topic]
+	if !found {
+		return
+	}
+	delete(r.sizes, topic)
+	r.allSizes.Add(-1)
+	r.slots[topic] = &slot{known: true, stored: size, reserved: size}
+}
+
+// remember keeps the size of a slot that is gone, if there is room.
+func (r *overlay) remember(topic string, s *slot) {
+	if !s.written || s.stored == 0 || len(topic) > maxRememberedTopic || r.allSizes.Load() >= maxSizes {
+		return
+	}
+	if r.sizes == nil {
+		r.sizes = map[string]int64{}
+	}
+	r.sizes[topic] = s.stored
+	r.allSizes.Add(1)
 }
 
 func (s *slot) wait(ctx context.Context, e *Engine) error {
@@ -152,6 +193,7 @@ func (r *overlay) leave(topic string, s *slot) {
 		return
 	}
 	delete(r.slots, topic)
+	r.remember(topic, s)
 	r.bytes -= s.reserved - s.stored
 	if s.reserved > 0 && s.stored == 0 {
 		r.count--
@@ -207,9 +249,9 @@ func (l *loop) expireRetained(o *org, topic string, key []byte) *slot {
 	r.Lock()
 	// Only the loop writes, so what was found is still there; but the slot may
 	// have come or gone.
+	r.recall(topic)
 	if s = r.slots[topic]; s == nil {
-		s = &slot{ready: make(chan struct{}), known: true, stored: size, reserved: size}
-		close(s.ready)
+		s = &slot{known: true, stored: size, reserved: size}
 		r.slots[topic] = s
 	}
 	if !s.known {
@@ -242,6 +284,8 @@ func (l *loop) dropRetained(o *org) {
 	r := &o.retained
 	r.Lock()
 	clear(r.pending)
+	r.allSizes.Add(-int64(len(r.sizes)))
+	r.sizes = nil
 	r.dropping++
 	r.count, r.bytes = 0, 0
 	for _, s := range r.slots {

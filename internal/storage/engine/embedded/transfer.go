@@ -184,7 +184,7 @@ func (o *org) applyTransfers(ctx context.Context, version uint64, transfers []en
 		case err != nil, k.org != o.id:
 			return fmt.Errorf("%w: it is not of this partition", errRecord)
 		case k.kind == keyRetained:
-			s, err := o.enter(ctx, string(k.rest))
+			s, err := o.enter(ctx, string(k.rest), nil)
 			if err != nil {
 				return err
 			}

@@ -52,6 +52,10 @@ func (o *org) startClients() {
 		p := &publisher{user: o.newUser(fmt.Sprint("sensor", i)), qos: byte(1 + i), firstTopic: i * topicsPerPublisher, reuseIDs: oneIn(2)}
 		o.startClient(p.publish)
 	}
+	for i := 2; i < 5; i++ {
+		p := &publisher{user: o.newUser(fmt.Sprint("meter", i)), qos: 1, firstTopic: i * topicsPerPublisher, patient: true}
+		o.startClient(p.publish)
+	}
 	o.startFleets()
 	var victims []*user
 	for i := range 4 {

@@ -57,6 +57,7 @@ type publisher struct {
 	qos        byte
 	firstTopic int
 	reuseIDs   bool // at once, so that one that the server has failed to release swallows a message
+	patient    bool // it sends no bursts, so its messages are paced, and subscribers get them before their commit
 	lastID     uint16
 	inFlight   []*message
 }
@@ -88,7 +89,11 @@ func (p *publisher) use(c *conn) {
 		if p.now() < due {
 			continue
 		}
-		due = p.now() + p.pause(pick(2*time.Millisecond, 30*time.Millisecond, 1500*time.Millisecond))
+		longest := pick(2*time.Millisecond, 30*time.Millisecond, 1500*time.Millisecond)
+		if p.patient {
+			longest = 3 * time.Second
+		}
+		due = p.now() + p.pause(longest)
 		if !p.ending && len(p.inFlight) < maxInFlight {
 			p.transmit(c, p.newMessage())
 		}
