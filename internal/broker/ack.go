@@ -7,6 +7,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -23,6 +24,7 @@ type replies struct {
 	bytes int                 // of their payloads
 	quota int                 // QoS 1 and 2 messages that count for our Receive Maximum
 
+	pace     *paceDetector      // nil: the client has sent nothing that is acknowledged
 	received map[uint16]receipt // QoS 2 messages before their PUBREL
 
 	settled chan struct{} // has a token after progress; nil: nobody has waited for that yet
@@ -47,6 +49,7 @@ type reply struct {
 	code  mqtt.ReasonCode
 	msg   string
 	ready bool
+	paced bool        // the message; see paceDetector
 	done  func(error) // finish, made once
 }
 
@@ -111,7 +114,7 @@ func (c *conn) expectLocked(typ mqtt.Type, id uint16, size int) *reply {
 		r.done = r.finish
 	}
 	r.c, r.typ, r.id, r.size, r.code, r.msg, r.ready = c, typ, id, size, mqtt.Success, "", false
-	r.topic = ""
+	r.topic, r.paced = "", false
 	q := &c.replies
 	q.calls++
 	q.bytes += size
@@ -145,7 +148,7 @@ func (r *reply) finish(err error) {
 // flushReplies sends the answers whose turn it is. replies.mu is held.
 func (c *conn) flushReplies() {
 	q := &c.replies
-	n := 0
+	n, acknowledged := 0, false
 	for n < len(q.queue) && q.queue[n].ready {
 		r := q.queue[n]
 		q.queue[n] = nil
@@ -161,8 +164,12 @@ func (c *conn) flushReplies() {
 				q.note(r.id, receiptSent)
 			}
 		}
+		acknowledged = acknowledged || r.typ != mqtt.PUBREL
 		c.sendAck(r.typ, r.id, r.code, r.msg)
 		replyPool.Put(r)
+	}
+	if acknowledged {
+		q.pace.acknowledged(quota.Now())
 	}
 	if q.queue = q.queue[n:]; len(q.queue) == 0 {
 		q.queue = nil

@@ -69,7 +69,6 @@ type inbound struct {
 	known    *known // nil: it has published nothing yet
 	messages quota.Bucket
 	bytes    quota.Bucket
-	pace     paceDetector
 	unpacker *deflate.Unpacker // nil: the client does not compress
 }
 

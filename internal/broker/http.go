@@ -293,8 +293,11 @@ func (b *Broker) postAs(r *http.Request, grant *auth.Grant, seen uint64, topicNa
 	}
 	b.tellUse(grant, auth.Publish, n.String())
 	b.tellReported(m)
+	pace := peerOf(r).posters.paceDetector()
+	m.Paced = pace.next(quota.Now()) && !grant.Guarded(n) // otherwise a service waits for the engine
 	select {
 	case err := <-b.publishAdmitted(r.Context(), m, handed):
+		pace.acknowledged(quota.Now())
 		return err
 	case <-r.Context().Done():
 		return errs.Wrap(errs.Unavailable, r.Context().Err(), "the message was not kept in time")

@@ -17,6 +17,14 @@ type posterRate struct{ messages, bytes quota.Bucket }
 // limit. It needs no lock, because the port speaks HTTP/1.1, whose requests follow each other.
 type posterRates struct {
 	byClient map[auth.Principal]*posterRate
+	pace     *paceDetector // of the connection, which is what a late answer holds up; nil: it has posted nothing
+}
+
+func (p *posterRates) paceDetector() *paceDetector {
+	if p.pace == nil {
+		p.pace = new(paceDetector)
+	}
+	return p.pace
 }
 
 // of returns the rate of a client that has authenticated.

@@ -6,24 +6,170 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
 
-// leastPause is the time between two messages from which a client counts as having paused. It is above
-// the round trip of a satellite link, and below the period of a device that reports every second.
-const leastPause = 800 * time.Millisecond
+const (
+	// leastPause is the time after an acknowledgement from which a message is no reaction to it. It is above
+	// the round trip of a satellite link, and below the period of a device that reports every second.
+	leastPause = 800 * time.Millisecond
+	// leastDelay is the shortest wait for an acknowledgement that says anything about the client.
+	leastDelay = 20 * time.Millisecond
+	// Two gaps are similar if they differ by at most gapJitter and a quarter of the shorter one.
+	gapJitter = 5 * time.Millisecond
+	// timerMemory is how long a client's period counts as that of a timer, once it has shown that.
+	timerMemory = 30 * time.Second
+)
 
-// A paceDetector tells a client that reports on a timer from one that its acknowledgements hold up.
+// The score of a paceDetector. One coincidence does not make a client waiting, and one hiccup does not end that.
+const (
+	waitingScore = 4
+	initialScore = waitingScore + 4
+	maxScore     = 12
+)
+
+// A client that counts as waiting is probed after firstProbe. Each probe that confirms it makes the time eight times as long.
+const (
+	firstProbe = 2 * time.Second
+	lastProbe  = 10 * time.Minute
+)
+
+// A paceDetector tells whether a client is held up by its acknowledgements. If not, its messages are paced.
 //
-// One pause is no evidence: a client may send a series every minute, each message when the last is
-// acknowledged. So a message is paced only if there were pauses before and after the previous one.
-// Of messages at 0, 10, 20, 20.1, 30 and 40 seconds, those at 10, 20 and 40 are paced.
+// A round is the messages from one acknowledgement to the next, and its gap is the time from that acknowledgement
+// to its first message. The messages of a round were not waiting for each other, and share one verdict. A client that
+// waits has about the same gap in each round, however late the acknowledgement was: its round trip and its own
+// work. The gaps of any other client vary, or shrink by as much as the acknowledgement is delayed.
+//
+// So each similar gap raises a score, and each other one lowers it. A new connection counts as waiting, since
+// its device may want to sleep. A lone round between two pauses ends that. While acknowledgements are prompt, a fast
+// timer looks like a client that waits. So now and then one round is paced as a probe.
+//
+//	messages at 0, 10, 20 s       paced from the second on
+//	one every 200 ms              paced from 2 s on: the gap after the probe is shorter
+//	each after the last PUBACK    one is paced at 2 s, at 18 s and at 146 s, and then one every ten minutes
 type paceDetector struct {
-	last        quota.Moment // of the previous message; 0: there was none
-	pausedFirst bool         // the previous message followed a pause, or was the first
+	acked       quota.Moment  // the latest acknowledgement, if it came after the round began; otherwise 0
+	first, last quota.Moment  // messages of the current round; 0: there was none
+	gap         time.Duration // the latest that was no pause; 0: there was none
+	period      time.Duration // from the last message of the previous round to the first of this one
+	probeAt     quota.Moment
+	probeAfter  time.Duration
+	timer       time.Duration // a period that the client has kept with both prompt and late acknowledgements
+	timerUntil  quota.Moment
+
+	size, previousSize uint16 // of the last two rounds, in messages
+
+	score    int8
+	paused   bool // the current round followed a pause, or is the first
+	switched bool // the current round is paced and the previous one was not, or the other way round
+	// windowed says that the last paced rounds have filled a window. With prompt acknowledgements,
+	// the rounds of such a client overlap, and their gaps say nothing.
+	windowed bool
+}
+
+// acknowledged notes that an acknowledgement goes to the client. It accepts a nil detector.
+func (p *paceDetector) acknowledged(now quota.Moment) {
+	if p != nil {
+		p.acked = now
+	}
 }
 
 // next notes a message that needs an acknowledgement, and reports whether it is paced.
 func (p *paceDetector) next(now quota.Moment) bool {
-	paused := p.last == 0 || time.Duration(now-p.last) >= leastPause
-	paced := paused && p.pausedFirst
-	p.last, p.pausedFirst = now, paused
-	return paced
+	switch {
+	case p.first == 0:
+		p.first, p.paused, p.score = now, true, initialScore
+		p.probeAt, p.probeAfter = now+quota.Moment(firstProbe), firstProbe
+	case p.acked != 0 && now >= p.acked:
+		p.beginRound(now)
+	}
+	p.last = now
+	p.size++
+	return p.isPaced()
+}
+
+// mayFollow reports whether the client has ever sent a message soon after another.
+func (p *paceDetector) mayFollow() bool { return p.gap != 0 || p.previousSize > 1 }
+
+func (p *paceDetector) isPaced() bool { return p.score < waitingScore }
+
+func (p *paceDetector) beginRound(now quota.Moment) {
+	wasPaced := p.isPaced()
+	gap, period := time.Duration(now-p.acked), time.Duration(now-p.last)
+	paused := gap >= leastPause
+	switch {
+	case paused && p.paused:
+		p.score = 0
+	case paused:
+	case p.isOnTimer(now, gap, period):
+		p.score = 0
+	case wasPaced:
+		p.judgePaced(gap, period)
+	case p.gap != 0 && !p.windowed:
+		p.count(gap < leastDelay || p.follows(gap, period)) // short gaps vary with the load of both machines
+	}
+	p.updateProbe(now, wasPaced)
+	if !paused {
+		p.gap = max(gap, 1)
+	}
+	p.first, p.acked, p.period, p.paused = now, 0, period, paused
+	p.size, p.previousSize = 0, p.size
+	p.switched = p.isPaced() != wasPaced
+}
+
+// isOnTimer reports whether the client has lately shown that this period does not depend on its acknowledgements.
+// The gaps alone would mislead while the server's commits happen to keep step with the timer.
+func (p *paceDetector) isOnTimer(now quota.Moment, gap, period time.Duration) bool {
+	if p.switched && (gap-p.gap).Abs() >= leastDelay/2 && p.keepsPeriod(gap, period) {
+		p.timer, p.timerUntil = period, now+quota.Moment(timerMemory)
+	}
+	return now < p.timerUntil && (period-p.timer).Abs() <= gapJitter+p.timer/8
+}
+
+// keepsPeriod reports whether the period has changed much less than the gap.
+func (p *paceDetector) keepsPeriod(gap, period time.Duration) bool {
+	return 2*(period-p.period).Abs()+time.Millisecond < (gap - p.gap).Abs()
+}
+
+// judgePaced changes the score by the gap after a paced round.
+func (p *paceDetector) judgePaced(gap, period time.Duration) {
+	if time.Duration(p.acked-p.first) < leastDelay {
+		return // somebody else's commit has taken the round along
+	}
+	fellSilent := time.Duration(p.acked-p.last) >= leastDelay
+	p.count(fellSilent && (max(gap, p.gap) < leastDelay/2 || p.follows(gap, period)))
+	p.windowed = p.size > 1 && p.size == p.previousSize
+	if fellSilent && p.paused && gap < leastDelay {
+		p.score = waitingScore // after a pause, that is too close for a coincidence
+	}
+}
+
+// follows reports whether a round has followed its acknowledgement as the last one did, and not a timer.
+func (p *paceDetector) follows(gap, period time.Duration) bool {
+	similar := (gap - p.gap).Abs() <= gapJitter+min(gap, p.gap)/4
+	return similar && !p.keepsPeriod(gap, period)
+}
+
+func (p *paceDetector) count(waits bool) {
+	if waits {
+		p.score = min(p.score+1, maxScore)
+	} else {
+		p.score = max(p.score-2, 0)
+	}
+}
+
+// updateProbe schedules the next probe, or begins it: the client must then show once more that it waits.
+func (p *paceDetector) updateProbe(now quota.Moment, wasPaced bool) {
+	switch {
+	case p.isPaced():
+	case wasPaced:
+		sinceProbe := time.Duration(now - p.probeAt)
+		if passed := p.probeAfter > firstProbe && sinceProbe >= 0 && sinceProbe < firstProbe; passed {
+			p.score = maxScore
+		} else {
+			p.probeAfter = firstProbe
+		}
+		p.probeAt = now + quota.Moment(p.probeAfter)
+	case now >= p.probeAt:
+		p.score, p.probeAt = waitingScore-1, now
+		p.probeAfter = min(8*p.probeAfter, lastProbe)
+	}
 }

@@ -93,8 +93,7 @@ func (c *conn) publish(h mqtt.Header, body []byte) error {
 		r.done(err)
 		return nil
 	}
-	paced := c.pace.next(c.now())
-	c.work.message.Paced = paced && handed == nil // otherwise a service waits for the engine
+	c.work.message.Paced = r.paced && handed == nil // otherwise a service waits for the engine
 	id := p.PacketID
 	if p.QoS < 2 || !c.persistent {
 		id = 0
@@ -255,7 +254,17 @@ func (c *conn) accept(p *mqtt.Publish) (r *reply, again bool, err error) {
 	if q.quota++; c.version >= mqtt.V5 && q.quota > c.quota && c.replays.Load() == nil {
 		return nil, false, protocolError(mqtt.ReceiveMaximumExceeded, "publish: more unacknowledged messages than the Receive Maximum allows [MQTT-3.3.4-7]")
 	}
-	return c.expectLocked(replyTo[p.QoS], p.PacketID, len(p.Payload)), false, nil
+	r = c.expectLocked(replyTo[p.QoS], p.PacketID, len(p.Payload))
+	if q.pace == nil {
+		q.pace = new(paceDetector)
+	}
+	full := q.quota >= c.quota || q.bytes > 2*int(c.maxPacket) // then our own limits hold the client up
+	newlyRead := c.now() != q.pace.last
+	r.paced = q.pace.next(c.now()) && !full
+	if r.paced && newlyRead && q.pace.mayFollow() && c.peer.wire != nil {
+		c.peer.wire.QuickAck() // or Nagle's algorithm in the client would hold its next message back
+	}
+	return r, false, nil
 }
 
 // message turns a PUBLISH that is allowed into a message of the organisation, in

@@ -55,6 +55,7 @@ func TestSessionExpiryTime(t *testing.T) {
 			durably(t, func(c *Config) { c.MaxSessionExpiry = most }, func(t *testing.T, s *stable) {
 				p := s.connect(mqtt.V5, "p", alive(0))
 				ask := func(p *mqtt.Connect) { expiring(tt.expiry)(p); p.CleanStart = tt.clean }
+				var left time.Time
 				leave := func(present bool) {
 					t.Helper()
 					c, ack := s.try(hello(tt.v, "c", ask))
@@ -78,16 +79,17 @@ func TestSessionExpiryTime(t *testing.T) {
 						tt.end(c)
 					}
 					synctest.Wait()
-					p.publish("a", "kept")
+					left = time.Now()
+					p.publish("a", "kept") // its PUBACK may be delayed
 				}
 				leave(false)
 				if tt.lasts > 0 {
-					time.Sleep(tt.lasts - time.Millisecond)
+					time.Sleep(time.Until(left.Add(tt.lasts - time.Millisecond)))
 					leave(true)
 					if n := s.stats().Queued; n != 2 {
 						t.Errorf("%d queued, want 2", n)
 					}
-					time.Sleep(tt.lasts - time.Millisecond)
+					time.Sleep(time.Until(left.Add(tt.lasts - time.Millisecond)))
 					if n := s.stats().Sessions; n != 2 {
 						t.Errorf("%d sessions just before", n)
 					}

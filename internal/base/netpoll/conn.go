@@ -343,6 +343,13 @@ func (c *Conn) Cork() {
 	}
 }
 
+// QuickAck has TCP acknowledge what was read now, and not with the next write. A peer with Nagle's algorithm waits for that.
+func (c *Conn) QuickAck() {
+	if c.polled.Load() {
+		c.socket.quickAck()
+	}
+}
+
 // Control calls f with the descriptor of the socket, like syscall.RawConn's.
 func (c *Conn) Control(f func(fd uintptr)) error {
 	if c.polled.Load() {

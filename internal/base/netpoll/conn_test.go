@@ -12,6 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // full writes to c until the system takes no more.
@@ -193,5 +195,43 @@ func TestWaitOnRead(t *testing.T) {
 				t.Errorf("got %v, want %v", err, tt.want)
 			}
 		})
+	}
+}
+
+// After a few quick answers, TCP holds its acknowledgement back for the next one. The peer's second write then waits for it.
+func TestQuickAckReleasesAPeerWithNagle(t *testing.T) {
+	c, client := pair(t, open(t))
+	got := make(chan int, 10)
+	start(t, c, func(b []byte, _ *Worker) { got <- len(b) })
+	raw, err := client.(*net.TCPConn).SyscallConn()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 20 {
+		_, _ = client.Write([]byte("?"))
+		<-got
+		_, _ = c.Write([]byte("!"))
+		if _, err := client.Read(make([]byte, 1)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	_, _ = client.Write([]byte("?"))
+	<-got
+	c.QuickAck()
+	unacknowledged := func() (segments uint32) {
+		_ = raw.Control(func(fd uintptr) { // the connection is open
+			info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+			if err != nil {
+				t.Fatal(err)
+			}
+			segments = info.Unacked
+		})
+		return segments
+	}
+	for tries := 0; unacknowledged() > 0; tries++ { // TCP by itself would wait 40 ms
+		if tries == 20 {
+			t.Fatal("the peer still waits")
+		}
+		time.Sleep(time.Millisecond)
 	}
 }

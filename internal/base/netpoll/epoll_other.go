@@ -27,6 +27,7 @@ func (*socket) read([]byte) (int, error)    { return 0, errors.ErrUnsupported }
 func (*socket) write([]byte) (int, error)   { return 0, errors.ErrUnsupported }
 func (*socket) control(func(uintptr)) error { return errors.ErrUnsupported }
 func (*socket) cork()                       {}
+func (*socket) quickAck()                   {}
 func (*socket) close()                      {}
 
 func (*Conn) open() error     { return errors.ErrUnsupported }

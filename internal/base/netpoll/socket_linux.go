@@ -59,6 +59,13 @@ func (s *socket) cork() {
 	}
 }
 
+func (s *socket) quickAck() {
+	if s.hold() {
+		sysQuickAck(s.fd)
+		s.release()
+	}
+}
+
 func (s *socket) control(f func(fd uintptr)) error {
 	if !s.hold() {
 		return net.ErrClosed
