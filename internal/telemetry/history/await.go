@@ -35,12 +35,10 @@ func (s *Service) awaitRecorded(ctx context.Context, org auth.OrgID) bool {
 	}
 	r := found.(*recorder)
 	complete := r.await(ctx)
-	for _, in := range r.local {
-		if in.buffer.flush() != nil {
-			complete = false
-		}
+	for _, d := range r.remote {
+		d.buffered.Store(true) // a worker answers before it reports its step
 	}
-	return complete
+	return r.flush() == nil && complete
 }
 
 // await reports whether all intakes have caught up within Service.awaitFor.

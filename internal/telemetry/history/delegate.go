@@ -2,6 +2,7 @@ package history
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,6 +38,9 @@ type delegate struct {
 	tracker   tracker
 	settings  atomic.Pointer[workerSettings]
 	inBatch   atomic.Bool // from begin until the worker reports the step, begins another, or is fenced
+
+	flushing sync.Mutex  // held during a flush, so that a second query waits for it too
+	buffered atomic.Bool // the worker has reported buffered readings since the last flush
 }
 
 // A workerLink is control's end of the link to one worker.
@@ -73,6 +77,31 @@ func (r *recorder) configureRemote() {
 		d.settings.Store(set)
 		all.Go(func() { worklink.Configure(ctx, r.slots[p], callConfigure, *set) })
 	}
+}
+
+// mayHaveBuffered reports whether flush has anything to do or to wait for.
+func (d *delegate) mayHaveBuffered() bool {
+	if !d.flushing.TryLock() {
+		return true
+	}
+	defer d.flushing.Unlock()
+	return d.buffered.Load()
+}
+
+// flush commits the readings that the worker has buffered, if it has reported any.
+func (d *delegate) flush() error {
+	d.flushing.Lock()
+	defer d.flushing.Unlock()
+	if !d.buffered.Swap(false) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), d.r.s.awaitFor)
+	defer cancel()
+	_, err := callFlush.Call(ctx, d.r.slots[d.partition].Worker(), none{})
+	if errors.Is(err, rpc.ErrUnknownMethod) { // a worker of an earlier release buffers nothing
+		return nil
+	}
+	return err
 }
 
 // bind gives a worker a grant for the history's stores, and lends it the watches of the alarms. The fence takes both back.
@@ -130,6 +159,7 @@ func (l *workerLink) begin(ctx context.Context, p Progress) (terms batchTerms, e
 	if err != nil {
 		return terms, err
 	}
+	room, _ := l.r.bufferRoom(ctx) // without any, the worker does not buffer
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	terms.Lineages, l.lineages = lineages.Since(l.lineages)
@@ -140,6 +170,7 @@ func (l *workerLink) begin(ctx context.Context, p Progress) (terms batchTerms, e
 	terms.RegistryVersion = l.r.registryVersion()
 	terms.Recall = l.registrar.Recall()
 	terms.Changed = l.lender.Changed()
+	terms.Room = room
 	return terms, nil
 }
 
@@ -165,6 +196,9 @@ func (l *workerLink) mention(ctx context.Context, all []mapper.Mention) ([]mappe
 
 func (l *workerLink) end(ctx context.Context, report stepReport) (stepReply, error) {
 	r := l.r
+	if report.Buffered {
+		l.buffered.Store(true) // before anybody learns of the readings
+	}
 	l.inBatch.Store(false)
 	if r.replay.Swap(false) {
 		if _, err := l.mention(ctx, nil); err != nil {

@@ -27,7 +27,8 @@ type batch struct {
 	position  uint64 // the offset of the last of them that is new
 
 	queuedBytes int64 // what those events take in the queue
-	urgent      bool  // it must not be buffered: an event is only in memory, or is being retried
+	volatile    int   // how many events have QoS 0
+	urgent      bool  // it must not be buffered: an event is being retried, or could not be read again
 
 	mappingProblems []mapper.Problem
 

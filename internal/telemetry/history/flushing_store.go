@@ -2,6 +2,8 @@ package history
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -17,13 +19,20 @@ type flushingStore struct {
 
 // flushBuffers commits the readings that an organisation's recorder has buffered.
 func (s *Service) flushBuffers(org auth.OrgID) {
-	found, running := s.tracked.Load(org)
-	if !running {
-		return
+	if found, running := s.tracked.Load(org); running {
+		_ = found.(*recorder).flush() // the intakes report it
 	}
-	for _, in := range found.(*recorder).local {
-		_ = in.buffer.flush() // the intake reports it
+}
+
+// flush commits the buffered readings of all partitions.
+func (r *recorder) flush() (err error) {
+	for _, in := range r.local {
+		err = errors.Join(err, in.buffer.flush())
 	}
+	if slices.ContainsFunc(r.remote, (*delegate).mayHaveBuffered) {
+		return inParallel(r.remote, (*delegate).flush)
+	}
+	return err
 }
 
 // Names implements tsdb.Database.

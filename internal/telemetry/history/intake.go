@@ -40,7 +40,7 @@ type intake struct {
 	partitions int           // of the organisation
 	log        *slog.Logger
 	consumer   *consumer.Consumer
-	buffer     *writeBuffer // nil in a worker, where queries could not flush it
+	buffer     *writeBuffer
 	tracker    tracker
 	waiters    chan chan struct{} // of AwaitDevices
 	began      int64              // in Unix milliseconds
@@ -70,8 +70,14 @@ type intakeHost interface {
 	resetPosition(context.Context) error
 	// fill passes events to intake.add until the batch is full, and keeps the lineages and meanings current.
 	fill(context.Context, *batch, *consumer.Batch) error
-	// store has the readings judged, and appends them. attempted says that they may be stored despite an error.
-	store(context.Context, *batch) (outcomes []tsdb.Outcome, attempted bool, err error)
+	// judge computes the formulas of a batch, shows it to the alarms and, unless that fails, calls keep and tells the dashboards.
+	judge(_ context.Context, _ *batch, keep func() error) (called bool, err error)
+	// append commits a batch that was judged. Any goroutine may call it. The readings may be stored despite an error.
+	append(context.Context, *batch) ([]tsdb.Outcome, error)
+	// bufferRoom returns how much the intake may buffer. It reports false if it must not.
+	bufferRoom(context.Context) (bufferRoom, bool)
+	// reportUnstored tells the alarms that buffered readings will come again.
+	reportUnstored(error)
 	// endStep takes the findings, and the readings that the step has stored. It reports whether nothing is left to tell.
 	endStep(ctx context.Context, stored []tsdb.Reading, last bool) (told bool)
 	reportGap(context.Context, consumer.Gap) error
@@ -119,6 +125,7 @@ func newIntake(host intakeHost, e engine.Engine, at place, set Settings, linger 
 		cfg.Missed = host.reportGap
 	}
 	in.consumer = consumer.New(cfg)
+	in.buffer = newWriteBuffer(host, at.Org, in.consumer.Wake)
 	return in
 }
 
@@ -304,8 +311,9 @@ func (in *intake) record(ctx context.Context, events *consumer.Batch, last bool)
 
 // add adds an event to a batch, unless it is recorded already.
 func (in *intake) add(ctx context.Context, b *batch, e engine.Entry) error {
-	b.urgent = b.urgent || e.Offset == 0 || e.Sent
+	b.urgent = b.urgent || e.Sent
 	if e.Offset == 0 {
+		b.volatile++
 		return in.parse(ctx, b, e.Message)
 	}
 	b.queued++
@@ -364,7 +372,11 @@ func (in *intake) commit(ctx context.Context, b *batch, events *consumer.Batch) 
 			return err
 		}
 	}
-	outcomes, attempted, err := in.host.store(ctx, b)
+	var outcomes []tsdb.Outcome
+	attempted, err := in.host.judge(ctx, b, func() (err error) {
+		outcomes, err = in.host.append(ctx, b)
+		return err
+	})
 	if !attempted {
 		return err
 	}

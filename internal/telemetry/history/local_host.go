@@ -4,14 +4,13 @@ import (
 	"context"
 
 	"github.com/keepmq/keepmq/internal/cluster/worklink"
-	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/consumer"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
 // A localHost is the worker and the intakeHost in the recorder's own process. Those of an organisation
-// share its decoders and its formulas, and can buffer readings because queries can flush them.
+// share its decoders and its formulas.
 type localHost struct {
 	*recorder
 	in    *intake
@@ -70,6 +69,11 @@ func (h *localHost) fill(ctx context.Context, b *batch, events *consumer.Batch) 
 		return err
 	}
 	b.mappingProblems = stream.Problems()
+	// A buffered event is read again after a crash, and must then mean the same.
+	if stream.Declared() {
+		h.s.flushBuffers(h.org)
+	}
+	b.urgent = b.urgent || b.queued > 0 && (stream.Declared() || !stream.Replayable())
 	if len(b.readings) == 0 {
 		return nil
 	}
@@ -91,15 +95,6 @@ func (h *localHost) add(ctx context.Context, b *batch, e engine.Entry) (err erro
 	return h.in.add(ctx, b, e)
 }
 
-func (h *localHost) store(ctx context.Context, b *batch) (outcomes []tsdb.Outcome, attempted bool, err error) {
-	attempted, err = h.judge(ctx, b, func() (err error) {
-		outcomes, err = h.append(ctx, b)
-		return err
-	})
-	return outcomes, attempted, err
-}
-
-// judge computes the formulas of a batch, shows it to the alarms and, unless that fails, calls keep and tells the dashboards.
 func (h *localHost) judge(ctx context.Context, b *batch, keep func() error) (called bool, err error) {
 	h.locks.batches.RLock()
 	defer h.locks.batches.RUnlock()
@@ -122,36 +117,11 @@ func (h *localHost) append(ctx context.Context, b *batch) ([]tsdb.Outcome, error
 	return h.s.Store.Append(ctx, h.org, b.readings, &tsdb.Position{Queue: h.queue, Offset: b.position})
 }
 
-// reportUnstored tells the alarms that buffered readings will come again.
 func (h *localHost) reportUnstored(err error) {
 	h.storing.Lock()
 	defer h.storing.Unlock()
 	h.calculator.forget()
 	h.s.watcher.Stored(h.org, err)
-}
-
-// bufferShare is the inverse of the part of an organisation's queue limits that buffered events may take.
-// At those limits, its publishers are refused.
-const bufferShare = 100
-
-// bufferRoom returns how much the intake may buffer. It reports false if it must not.
-func (h *localHost) bufferRoom(ctx context.Context) (bufferRoom, bool) {
-	table := h.in.settings.Table
-	for _, typ := range table.Mapped() {
-		if table.Of(typ).Preset != "" {
-			return bufferRoom{}, false // after a crash, its decoder may lack the earlier messages that explain an event
-		}
-	}
-	events, err := h.s.Devices.Limit(ctx, h.org, quota.OrgQueue)
-	if err != nil {
-		return bufferRoom{}, false
-	}
-	bytes, err := h.s.Devices.Limit(ctx, h.org, quota.OrgQueueBytes)
-	if err != nil {
-		return bufferRoom{}, false
-	}
-	shares := int64(bufferShare * len(h.local))
-	return bufferRoom{readings: batchReadings, events: events / shares, bytes: min(bytes, queueBytes) / shares}, true
 }
 
 func (h *localHost) endStep(ctx context.Context, _ []tsdb.Reading, last bool) bool {

@@ -35,6 +35,11 @@ type worker struct {
 	mu      sync.Mutex // held while the intake is started or stopped; guards running
 	running bool
 
+	buffer atomic.Pointer[writeBuffer] // of the intake; nil before Start
+
+	// Control's queries flush the buffer while the intake runs. So writing guards writer, and the changes of terms.
+	writing sync.Mutex
+
 	// Set by Start, and then used by the intake's goroutine.
 	in         *intake
 	writer     *partitioned.Writer
@@ -50,6 +55,7 @@ type worker struct {
 func (w *worker) Handle(mux *worklink.Mux) {
 	callConfigure.Handle(mux, w.configure)
 	callAwait.Handle(mux, w.awaitDevices)
+	callFlush.Handle(mux, w.flush)
 }
 
 // Start implements worklink.Worker.
@@ -80,6 +86,7 @@ func (w *worker) Start(ctx context.Context, control worklink.Peer) (lost <-chan 
 		return nil, err
 	}
 	w.running = true
+	w.buffer.Store(w.in.buffer)
 	w.due.Store(true)
 	w.in.start()
 	return nil, nil //nolint:nilnil // an intake reclaims a lost session
@@ -95,7 +102,8 @@ func (w *worker) configure(ctx context.Context, sent workerSettings) (none, erro
 	if err != nil {
 		return none{}, err
 	}
-	w.in.consumer.Stop()
+	w.in.stop()
+	w.endStep(ctx, nil, false) // passes on the findings of the write buffer
 	defer w.in.start()
 	if w.in.settings.sameRecording(set) {
 		return none{}, nil
@@ -116,6 +124,14 @@ func (w *worker) awaitDevices(ctx context.Context, _ none) (none, error) {
 		return none{}, worklink.ErrNoWorker
 	}
 	return none{}, w.in.await(ctx)
+}
+
+// flush must not take mu, whose holder may wait for a batch that waits for the caller.
+func (w *worker) flush(context.Context, none) (none, error) {
+	if buffer := w.buffer.Load(); buffer != nil {
+		return none{}, buffer.flush()
+	}
+	return none{}, nil
 }
 
 // Finish implements worklink.Worker.
@@ -166,9 +182,17 @@ func (w *worker) reportGap(ctx context.Context, gap consumer.Gap) error {
 	return err
 }
 
-func (w *worker) position(context.Context) (uint64, error) { return w.writer.Position(w.linked) }
+func (w *worker) position(context.Context) (uint64, error) {
+	w.writing.Lock()
+	defer w.writing.Unlock()
+	return w.writer.Position(w.linked)
+}
 
-func (w *worker) progress(ctx context.Context) (tsdb.Progress, error) { return w.writer.Progress(ctx) }
+func (w *worker) progress(ctx context.Context) (tsdb.Progress, error) {
+	w.writing.Lock()
+	defer w.writing.Unlock()
+	return w.writer.Progress(ctx)
+}
 
 func (w *worker) readInputs(ctx context.Context, requests []inputRequest) ([]deviceInputs, error) {
 	return callInputs.Call(ctx, w.conn, requests)
@@ -184,6 +208,8 @@ func (w *worker) registryVersion() uint64 { return w.terms.RegistryVersion }
 func (w *worker) cacheShare() int { return w.in.partitions }
 
 func (w *worker) resetPosition(context.Context) error {
+	w.writing.Lock()
+	defer w.writing.Unlock()
 	_, err := w.writer.Append(w.linked, nil, 0, tsdb.Usage{})
 	return err
 }
@@ -204,7 +230,9 @@ func (w *worker) fill(ctx context.Context, b *batch, events *consumer.Batch) err
 	if terms.UnitDeletions != w.terms.UnitDeletions {
 		clear(w.units)
 	}
+	w.writing.Lock()
 	w.terms = terms
+	w.writing.Unlock()
 	if w.in.relay != nil {
 		w.in.relay.Begin(terms.Recall)
 	}
@@ -243,30 +271,46 @@ func (w *worker) add(ctx context.Context, b *batch, events []engine.Entry) error
 	return nil
 }
 
-func (w *worker) store(_ context.Context, b *batch) (_ []tsdb.Outcome, attempted bool, err error) {
+func (w *worker) judge(_ context.Context, b *batch, keep func() error) (called bool, err error) {
 	defer w.calculator.forgetIf(&err)
 	if err := w.calculator.add(w.linked, w.in, w, b); err != nil {
-		return nil, false, err
+		return false, err
 	}
 	if err := w.borrower.Observe(w.linked, b.readings, w.terms.Changed); err != nil {
 		w.report.Failed = true
-		return nil, false, err
+		return false, err
 	}
-	outcomes, err := w.writer.Append(w.linked, withStoredNames(w.in.lineages, b.readings), b.position, w.terms.Limit)
+	err = keep()
 	w.report.Failed = err != nil
+	w.report.Buffered = w.in.buffer.isOpen()
 	w.report.Digest = DigestOf(b.readings)[:]
-	return outcomes, true, err
+	return true, err
+}
+
+func (w *worker) append(_ context.Context, b *batch) ([]tsdb.Outcome, error) {
+	w.writing.Lock()
+	defer w.writing.Unlock()
+	return w.writer.Append(w.linked, withStoredNames(w.in.lineages, b.readings), b.position, w.terms.Limit)
+}
+
+func (w *worker) bufferRoom(context.Context) (bufferRoom, bool) {
+	return w.terms.Room, w.terms.Room != bufferRoom{}
+}
+
+func (w *worker) reportUnstored(error) {
+	w.calculator.forget()
+	w.report.Failed = true
 }
 
 func (w *worker) endStep(_ context.Context, stored []tsdb.Reading, last bool) (told bool) {
 	report, found := w.report, w.in.findings
 	w.report, w.in.findings = stepReport{}, findings{}
 	due := w.due.Swap(false)
-	if !due && !last && !report.Failed && report.Digest == nil && len(found.problems) == 0 {
-		return true
-	}
 	report.Problems = mergeProblems(found.problems)
 	report.Units = slices.DeleteFunc(found.units, w.repeatsUnit)
+	if !due && !last && !report.Failed && report.Digest == nil && len(report.Problems)+len(report.Units) == 0 {
+		return true
+	}
 	report.Last = last
 	reply, err := callEnd.Call(w.linked, w.conn, report)
 	if err != nil {

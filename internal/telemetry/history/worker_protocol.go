@@ -21,6 +21,7 @@ import (
 const (
 	callConfigure worklink.Method[workerSettings, none] = "recorder.configure" // it also waits for the current batch
 	callAwait     worklink.Method[none, none]           = "recorder.await"
+	callFlush     worklink.Method[none, none]           = "recorder.flush"
 
 	// These go to control.
 	callAssignment rpc.Method[none, assignment]                   = "recorder.assignment"
@@ -73,8 +74,9 @@ type batchTerms struct {
 	Meanings        reading.TypeMeanings // nil: they are unchanged
 	Recall          mapper.Recall
 	UnitDeletions   uint64
-	RegistryVersion uint64 `cbor:",omitempty"`
-	Changed         bool   // of the Lender
+	RegistryVersion uint64     `cbor:",omitempty"`
+	Changed         bool       // of the Lender
+	Room            bufferRoom `cbor:",omitzero"` // zero: control is of an earlier release, and would not flush
 }
 
 // A stepReport follows a step of a worker.
@@ -83,6 +85,7 @@ type stepReport struct {
 	Units    []namedUnit       `cbor:",omitempty"`
 	Digest   []byte            `cbor:",omitempty"`
 	Failed   bool              `cbor:",omitempty"` // readings that were judged will come again
+	Buffered bool              `cbor:",omitempty"` // the readings wait in the write buffer
 	Last     bool              `cbor:",omitempty"`
 }
 

@@ -7,6 +7,8 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/engine/consumer"
 )
 
@@ -23,14 +25,16 @@ const (
 // learn of each batch at once, as if it were stored. Three rules make that safe:
 //
 //   - A buffered event stays in its queue, where it is durable, until its readings are committed.
-//     After a crash or a failed commit it is read again. Events with QoS 0 are never buffered.
+//     After a crash or a failed commit it is read again. One with QoS 0 is lost then, and the owner is told.
 //   - The buffer is flushed before any later batch is stored, so the stored position skips nothing.
 //   - It is also flushed before the organisation's history is read or deleted: see flushingStore.
 //
 // For example, events 7 and 8 are buffered, a query flushes them, and 9 is buffered. After a power cut
 // the queue has all three and the position is 8, so only 9 is recorded again.
 type writeBuffer struct {
-	host *localHost
+	host intakeHost
+	org  auth.OrgID
+	wake func() // the intake
 
 	// Used by the intake.
 	direct *rate.Limiter
@@ -40,27 +44,46 @@ type writeBuffer struct {
 
 	mu      sync.Mutex // guards the fields below, and is held during a flush
 	pending *batch     // nil: no readings wait
+	lost    int        // events with QoS 0 in a flush that has failed
 	found   findings   // of the flushes since the buffer was opened
 	err     error      // of one of them; nothing more is stored until the intake has seen it
 }
 
 // bufferRoom is how much more an open writeBuffer may take.
-type bufferRoom struct{ readings, events, bytes int64 }
+type bufferRoom struct{ Readings, Events, Bytes int64 }
+
+// bufferShare is the inverse of the part of an organisation's queue limits that buffered events may take.
+// At those limits, its publishers are refused.
+const bufferShare = 100
+
+// bufferRoom returns how much each intake may buffer. It reports false if that is not known.
+func (r *recorder) bufferRoom(ctx context.Context) (bufferRoom, bool) {
+	events, err := r.s.Devices.Limit(ctx, r.org, quota.OrgQueue)
+	if err != nil {
+		return bufferRoom{}, false
+	}
+	bytes, err := r.s.Devices.Limit(ctx, r.org, quota.OrgQueueBytes)
+	if err != nil {
+		return bufferRoom{}, false
+	}
+	shares := int64(bufferShare * r.layout.Partitions())
+	return bufferRoom{Readings: batchReadings, Events: events / shares, Bytes: min(bytes, queueBytes) / shares}, true
+}
 
 // take reports whether b fits, and subtracts it.
 func (r *bufferRoom) take(b *batch) bool {
-	r.readings -= int64(b.size())
-	r.events -= int64(b.queued)
-	r.bytes -= b.queuedBytes
-	return min(r.readings, r.events, r.bytes) >= 0
+	r.Readings -= int64(b.size())
+	r.Events -= int64(b.queued)
+	r.Bytes -= b.queuedBytes
+	return min(r.Readings, r.Events, r.Bytes) >= 0
 }
 
-func newWriteBuffer(host *localHost) *writeBuffer {
-	return &writeBuffer{host: host, direct: rate.NewLimiter(rate.Every(directEvery), directBurst)}
+func newWriteBuffer(host intakeHost, org auth.OrgID, wake func()) *writeBuffer {
+	return &writeBuffer{host: host, org: org, wake: wake, direct: rate.NewLimiter(rate.Every(directEvery), directBurst)}
 }
 
-// isOpen reports whether events wait for their acknowledgement. It accepts a nil buffer.
-func (w *writeBuffer) isOpen() bool { return w != nil && !w.due.IsZero() }
+// isOpen reports whether events wait for their acknowledgement.
+func (w *writeBuffer) isOpen() bool { return !w.due.IsZero() }
 
 // open opens the buffer if b is worth it, and reports whether it did.
 func (w *writeBuffer) open(ctx context.Context, b *batch) bool {
@@ -72,7 +95,7 @@ func (w *writeBuffer) open(ctx context.Context, b *batch) bool {
 		return false
 	}
 	w.room, w.due = room, time.Now().Add(bufferFor)
-	w.timer = time.AfterFunc(bufferFor, w.host.in.consumer.Wake)
+	w.timer = time.AfterFunc(bufferFor, w.wake)
 	return true
 }
 
@@ -91,6 +114,7 @@ func (w *writeBuffer) add(b *batch) error {
 	}
 	w.pending.readings = append(w.pending.readings, b.readings...)
 	w.pending.position = b.position
+	w.pending.volatile += b.volatile
 	return nil
 }
 
@@ -105,9 +129,9 @@ func (w *writeBuffer) flush() error {
 	}
 	w.pending = nil
 	defer b.release()
-	outcomes, err := w.host.append(life(w.host.org), b)
+	outcomes, err := w.host.append(life(w.org), b)
 	if err != nil {
-		w.err = err
+		w.err, w.lost = err, b.volatile
 		return err
 	}
 	w.found.addOutcomes(b, outcomes)
@@ -115,20 +139,20 @@ func (w *writeBuffer) flush() error {
 }
 
 // close flushes the buffer, and returns the result of all flushes since it was opened.
-func (w *writeBuffer) close() (findings, error) {
+func (w *writeBuffer) close() (found findings, lost int, err error) {
 	w.timer.Stop()
 	w.due = time.Time{}
-	err := w.flush()
+	err = w.flush()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	found := w.found
-	w.found, w.err = findings{}, nil
-	return found, err
+	found, lost = w.found, w.lost
+	w.found, w.lost, w.err = findings{}, 0, nil
+	return found, lost, err
 }
 
 // buffers reports whether a batch goes through the buffer.
 func (in *intake) buffers(ctx context.Context, b *batch) bool {
-	if in.buffer == nil || b.urgent || b.position < in.stored {
+	if b.urgent || b.position < in.stored {
 		return false
 	}
 	return in.buffer.isOpen() || in.buffer.open(ctx, b)
@@ -138,7 +162,7 @@ func (in *intake) buffers(ctx context.Context, b *batch) bool {
 func (in *intake) commitLater(ctx context.Context, b *batch, events *consumer.Batch) error {
 	w := in.buffer
 	if len(b.readings) > 0 {
-		_, err := w.host.judge(ctx, b, func() error { return w.add(b) })
+		_, err := in.host.judge(ctx, b, func() error { return w.add(b) })
 		if err != nil {
 			return err
 		}
@@ -153,18 +177,19 @@ func (in *intake) commitLater(ctx context.Context, b *batch, events *consumer.Ba
 }
 
 // closeBuffer commits the buffered readings, so that the next batch may acknowledge their events.
-// If that fails, the events are read again.
+// If that fails, the queued events are read again.
 func (in *intake) closeBuffer() error {
 	if !in.buffer.isOpen() {
 		return nil
 	}
-	found, err := in.buffer.close()
+	found, lost, err := in.buffer.close()
 	in.findings.units = append(in.findings.units, found.units...)
 	in.findings.problems = append(in.findings.problems, found.problems...)
 	if err != nil {
 		in.located = false
 		in.consumer.Rewind()
-		in.buffer.host.reportUnstored(err)
+		in.host.reportUnstored(err)
+		in.giveUp(lost)
 	}
 	return err
 }

@@ -14,7 +14,12 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/warning"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/mapping"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
+	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -45,8 +50,10 @@ type buffering struct {
 	judged int
 }
 
-func newBuffering(t *testing.T) *buffering {
-	h := &buffering{recording: newRecording(t, false)}
+func newBuffering(t *testing.T) *buffering { return bufferingOf(newRecording(t, false)) }
+
+func bufferingOf(r *recording) *buffering {
+	h := &buffering{recording: r}
 	h.in = h.recorders[recordedOrg].local[0]
 	h.in.stop()
 	h.in.buffer.direct = rate.NewLimiter(0, 0)
@@ -121,12 +128,11 @@ func TestBufferIsFlushedWhenItMatters(t *testing.T) {
 	h.wantValues()
 
 	h.check(h.send(1, "3"))
-	h.check(h.send(0, "4")) // no queue could replay it
-	h.want(4, 0)
-
+	h.check(h.send(0, "4"))
 	h.check(h.send(1, "5"))
+	h.want(2, 4)
 	h.stop()
-	h.want(5, 0)
+	h.want(3, 0)
 	h.wantValues("3", "4", "5")
 }
 
@@ -168,6 +174,92 @@ func TestBufferedEventsAreRecordedOnceDespiteFailures(t *testing.T) {
 	h.in.stop()
 	h.check(h.step(0))
 	h.wantValues(sent...)
+}
+
+func TestBufferedQoS0IsReportedIfItIsLost(t *testing.T) {
+	t.Parallel()
+	h := newBuffering(t)
+	h.check(h.send(0, "1"))
+	h.wantValues("1") // a query has flushed it
+	h.check(h.send(0, "2"))
+	h.check(h.send(1, "3"))
+	h.check(h.send(0, "4"))
+	h.store.failBefore.Store(true)
+	if h.step(0) == nil {
+		t.Fatal("the commit has not failed")
+	}
+	h.check(h.send(0, "5"))
+	h.stop()
+	h.wantValues("1", "3", "5")
+	if alerts, lost := h.reported(); lost != 2 {
+		t.Errorf("%d events are reported as lost, want 2: %q", lost, alerts)
+	}
+}
+
+func TestPresetsAreBufferedIfTheirEventsCanBeReadAgain(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		retained bool
+		qos      byte
+		commits  int64
+	}{
+		"the declaration is retained": {retained: true, qos: 1},
+		"it is not":                   {qos: 1, commits: 2},
+		"nothing is read again":       {qos: 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRecording(t, false)
+			ctx := store.ForOrg(t.Context(), string(recordedOrg))
+			r.check(r.Paused(ctx, recordedOrg, func() error {
+				r.inPartitions()
+				homie := records.DeviceType{Org: recordedOrg, ID: "homie", Mapping: &mapping.Mapping{Preset: "homie", Register: 10}}
+				_, err := r.Devices.CreateDeviceType(ctx, administrator, homie)
+				return err
+			}))
+			h := bufferingOf(r)
+			to, err := topic.ParseName("homie/lamp/light/power/$datatype")
+			h.check(err)
+			from := auth.Principal{Org: recordedOrg, Kind: auth.User, ID: "u"}
+			h.check(h.step(time.Hour)) // the decoders read what is retained so far
+			h.local.Publish(ctx, &engine.Message{Org: recordedOrg, Topic: to, Payload: []byte("float"), Retain: c.retained, From: from}, nil)
+			h.check(h.step(time.Hour))
+			for _, value := range []string{"1", "2"} {
+				h.publish("homie/lamp/light/power", c.qos, value)
+				h.acks.Wait()
+				h.check(h.step(time.Hour))
+			}
+			if got := h.store.commits.Load(); got != c.commits {
+				t.Errorf("%d commits, want %d", got, c.commits)
+			}
+			if got := h.values("homie:lamp"); !slices.Equal(got, []string{"1", "2"}) {
+				t.Errorf("recorded %v", got)
+			}
+		})
+	}
+}
+
+func TestQueriesFlushTheBuffersOfWorkers(t *testing.T) {
+	t.Parallel()
+	h, _ := newRecordingOnLeaders(t)
+	stored := make(chan struct{}, 1)
+	h.OnDigest(func(auth.OrgID, *Digest) { stored <- struct{}{} })
+	found, _ := h.running.Load(recordedOrg)
+	var want []string
+	for buffered := 0; buffered < 3; {
+		if len(want) > 3*directBurst {
+			t.Fatal("no worker buffers")
+		}
+		want = append(want, fmt.Sprint(len(want)))
+		h.publish("site/1", byte(len(want)%2), want[len(want)-1])
+		<-stored
+		if slices.ContainsFunc(found.(*recorder).remote, (*delegate).mayHaveBuffered) {
+			buffered++
+		}
+		if got := h.values("meter:1"); !slices.Equal(got, want) {
+			t.Fatalf("recorded %v, want %v", got, want)
+		}
+	}
 }
 
 // deleteHall deletes the source hall while one of its events is buffered and another is still queued.

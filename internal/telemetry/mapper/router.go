@@ -22,6 +22,9 @@ type router struct {
 	meanings    reading.TypeMeanings // may be replaced between messages
 	advice      map[string]string    // for near misses, by their kind
 
+	declared   bool // a payload.Dependent has got a declaration since this was reset
+	unretained bool // one of the declarations so far was not retained
+
 	room    payload.Room
 	message payload.Message // reused, like result
 	result  payload.Result
@@ -70,6 +73,9 @@ func (r *router) route(m *engine.Message, replayed bool) (mapping.Match, *payloa
 		decoded := match.Role != mapping.Commands && match.Role != mapping.Replies && match.Role != mapping.State && match.Role != mapping.Ignore
 		if decoded && m.From.Kind != auth.System {
 			r.decodeMatched(m, match)
+			if d, ok := r.decoders[match.Type].(payload.Dependent); ok && !replayed && d.Declares(&r.message) {
+				r.declared, r.unretained = true, r.unretained || !m.Retain
+			}
 			for _, d := range r.describers {
 				d.Describe(&r.message, &r.result)
 			}

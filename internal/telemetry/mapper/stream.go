@@ -88,7 +88,7 @@ func (st *Stream) Begin(ctx context.Context) error {
 		return err
 	}
 	if st.router != nil {
-		st.router.room.ChannelLimit = channels
+		st.router.room.ChannelLimit, st.router.declared = channels, false
 		return nil
 	}
 	states, err := st.directory.states(ctx)
@@ -251,6 +251,12 @@ func (st *Stream) report(typ, kind string, p reading.Problem) {
 	}
 	st.problems[key] = Problem{Subject: key[0], Kind: kind, Problem: p}
 }
+
+// Declared reports whether the current batch has a message that may change what other events mean.
+func (st *Stream) Declared() bool { return st != nil && st.router.declared }
+
+// Replayable reports whether a new Stream could read the same events. It would know only the retained declarations.
+func (st *Stream) Replayable() bool { return st == nil || !st.router.unretained }
 
 // Full reports whether the batch should end.
 func (st *Stream) Full() bool {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 )
 
 // hemtjanstUnits are the units that the protocol and HomeKit fix, by feature, and HomeKit's names for units.
@@ -59,6 +60,9 @@ func newHemtjanst(c Config) Decoder {
 	}
 	return d
 }
+
+// Declares implements Dependent.
+func (*hemtjanst) Declares(m *Message) bool { return m.Match.Role == mapping.Metadata }
 
 // Decode implements Decoder.
 func (d *hemtjanst) Decode(m *Message, out *Result) {

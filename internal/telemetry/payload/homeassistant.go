@@ -43,6 +43,9 @@ func newHomeAssistant(c Config) Decoder {
 	}
 }
 
+// Declares implements Dependent.
+func (*homeAssistant) Declares(m *Message) bool { return m.Match.Role == mapping.Metadata }
+
 // Decode implements Decoder.
 func (d *homeAssistant) Decode(m *Message, out *Result) {
 	if m.Match.Role == mapping.Metadata {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
@@ -30,6 +31,9 @@ type homie struct {
 type homieProperty struct{ device, channel string }
 
 func newHomie(c Config) Decoder { return &homie{Config: c, texts: map[homieProperty]bool{}} }
+
+// Declares implements Dependent.
+func (*homie) Declares(m *Message) bool { return m.Match.Role == mapping.Metadata }
 
 // Decode implements Decoder.
 func (d *homie) Decode(m *Message, out *Result) {

@@ -118,6 +118,12 @@ type Listener interface {
 	Listen(m *Message, out *Result)
 }
 
+// A Dependent is a Decoder that cannot read a device's events without an earlier message.
+type Dependent interface {
+	// Declares reports whether a message is such an earlier one.
+	Declares(m *Message) bool
+}
+
 // A Config is what a Decoder is made from.
 type Config struct {
 	Org     auth.OrgID

@@ -72,6 +72,9 @@ func (d *sparkplug) remember(node *edgeNode, name string, b *birth) bool {
 	return true
 }
 
+// Declares implements Dependent.
+func (*sparkplug) Declares(m *Message) bool { return strings.Contains(m.Topic.String(), "BIRTH/") }
+
 // Decode implements Decoder.
 func (d *sparkplug) Decode(raw *Message, out *Result) {
 	levels, names := strings.Split(raw.Topic.String(), "/"), strings.Split(raw.Match.Device, "/")

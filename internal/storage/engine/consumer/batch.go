@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -41,8 +42,9 @@ func (b *Batch) All(ctx context.Context) iter.Seq[engine.Entry] {
 	return func(yield func(engine.Entry) bool) {
 		take := func(e engine.Entry) bool {
 			b.taken = append(b.taken, e.Offset)
-			b.more = !yield(e)
-			return !b.more
+			goOn := yield(e)
+			b.more = b.more || !goOn
+			return goOn
 		}
 		var waiting []engine.Message
 		if b.source != fromQueue {
@@ -51,7 +53,7 @@ func (b *Batch) All(ctx context.Context) iter.Seq[engine.Entry] {
 		// A message appears in the queue only once it is on disk, so one with QoS 0 can be here
 		// before an earlier one. After the wait, the queue has all that came before those in waiting.
 		if b.source == fromBoth && len(waiting) > 0 {
-			b.awaitQueue()
+			waiting = b.awaitQueue(waiting)
 		}
 		if b.source != fromBuffer && !b.readQueue(ctx, take) {
 			return
@@ -106,15 +108,22 @@ func (b *Batch) nextBuffered(waiting []engine.Message) engine.Entry {
 	return e
 }
 
-// awaitQueue waits until the queue has all that was published so far. If the engine hangs, the
-// messages with QoS 0 are handled all the same.
-func (b *Batch) awaitQueue() {
+// awaitQueue returns the first of the waiting messages, at least one, for which the queue has all that was published before.
+// A commit may be delayed, so one wait serves as many batches as it can. If the engine hangs, they are handled all the same.
+func (b *Batch) awaitQueue(waiting []engine.Message) []engine.Message {
+	buffer := &b.session.consumer.buffer
+	if n := buffer.inOrder; n > 0 {
+		b.more = n < len(waiting)
+		return waiting[:n]
+	}
 	done := make(chan error, 1)
 	b.session.Session.Forget(0, func(err error) { done <- err })
 	select {
 	case <-done:
 	case <-time.After(time.Second):
 	}
+	buffer.inOrder = len(waiting)
+	return waiting
 }
 
 // PutBack leaves the last n messages for the next batch.
@@ -140,7 +149,8 @@ func (b *Batch) DropBuffered() int {
 
 // Postpone leaves the batch's messages in the queue, for a Handler that commits several batches together.
 // They are acknowledged with the next batch that is not postponed, and until then only Rewind or a new
-// session hands them out again. The Consumer must be ordered, and the batch must have no message with QoS 0.
+// session hands them out again. Those with QoS 0 are never handed out again: the Handler must report it if it loses
+// them, and after a crash they are part of the Gap. The Consumer must be ordered.
 func (b *Batch) Postpone() { b.postpone = true }
 
 // Rewind has the postponed messages handed out again. A Handler that calls it must fail.
@@ -172,7 +182,9 @@ func (b *Batch) run(ctx context.Context, handle Handler) (more bool, err error) 
 	}
 	s := b.session
 	if b.postpone {
-		s.setPostponed(append(s.postponed, b.taken...))
+		queued := slices.DeleteFunc(b.taken, func(o engine.Offset) bool { return o == 0 })
+		s.setPostponed(append(s.postponed, queued...))
+		s.consumer.buffer.postpone(b.buffered)
 		return b.more, b.err
 	}
 	// The Handler has committed. After a crash before this point, the queued messages come again.
@@ -180,5 +192,6 @@ func (b *Batch) run(ctx context.Context, handle Handler) (more bool, err error) 
 	s.setPostponed(nil)
 	s.ack(b.taken)
 	s.consumer.buffer.release(b.buffered)
+	s.consumer.buffer.endPostponed()
 	return b.more, b.err
 }

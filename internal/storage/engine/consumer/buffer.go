@@ -11,12 +11,15 @@ import (
 // A buffer holds messages with QoS 0 until they are handled. Only one goroutine removes them.
 type buffer struct {
 	limit int // of bytes; the last message may exceed it
+	// inOrder is for how many of the oldest messages the queue has all earlier ones. It belongs to the goroutine that removes.
+	inOrder int
 
-	mu       sync.Mutex // guards the fields below
-	messages []engine.Message
-	bytes    int
-	skipped  int
-	latest   int64 // when the last message was received; 0: none lately
+	mu        sync.Mutex // guards the fields below
+	messages  []engine.Message
+	bytes     int
+	skipped   int
+	latest    int64 // when the last message was received; 0: none lately
+	postponed int64 // when the oldest postponed message was received; 0: there is none
 }
 
 // sizeOf estimates the memory that a buffered message takes.
@@ -62,6 +65,23 @@ func (b *buffer) release(n int) {
 	}
 	clear(b.messages[:n])
 	b.messages = b.messages[n:]
+	b.inOrder = max(b.inOrder-n, 0)
+}
+
+// postpone is release for messages that are not saved until endPostponed.
+func (b *buffer) postpone(n int) {
+	b.mu.Lock()
+	if n > 0 && b.postponed == 0 {
+		b.postponed = b.messages[0].Received
+	}
+	b.mu.Unlock()
+	b.release(n)
+}
+
+func (b *buffer) endPostponed() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.postponed = 0
 }
 
 func (b *buffer) skip(n int) {
@@ -83,6 +103,9 @@ func (b *buffer) takeSkipped() int {
 func (b *buffer) unsavedSince(now time.Time) time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if b.postponed != 0 {
+		return time.UnixMilli(b.postponed)
+	}
 	if len(b.messages) > 0 {
 		return time.UnixMilli(b.messages[0].Received)
 	}

@@ -134,3 +134,25 @@ func TestOtherSessionsKeepNoQoS0(t *testing.T) {
 		t.Errorf("Requeue: %v", err)
 	}
 }
+
+func TestPostponedQoS0IsPartOfTheGap(t *testing.T) {
+	e := &watched{Managed: remotetest.Open(t)}
+	c, _ := openKeeping(t, e)
+	publish(t, e, 0, "1")
+	first := time.Now()
+	publish(t, e, 1, "2")
+	_, err := c.Consume(t.Context(), func(ctx context.Context, b *consumer.Batch) error {
+		payloads(ctx, b)
+		b.Postpone()
+		return nil
+	})
+	must(t, err)
+	remotetest.Soon(t, "the mark is stored", e.marked.Load)
+	c.Rewind()
+	expect(t, c, "2") // the Handler has the other one
+	c.Abandon()
+	_, gaps := openKeeping(t, e)
+	if g := <-gaps; g.From.After(first) {
+		t.Errorf("the gap begins at %v, and the message came at %v", g.From, first)
+	}
+}
