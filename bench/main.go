@@ -92,7 +92,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	f.DurationVar(&b.sustain, "sustain", 10*time.Minute, "length of the row sustained")
 	f.DurationVar(&b.edge, "edge", 10*time.Minute, "how long the row edge measures the agents of each build")
 	f.DurationVar(&b.ordinary, "ordinary", time.Minute, "how long the rows ordinary and habit measure each server, in whole periods of 10s")
-	f.DurationVar(&b.settle, "warm-up", 2*reportEvery, "how long their devices report before that, at least one period")
+	f.DurationVar(&b.settle, "warm-up", 4*reportEvery, "how long their devices report before that, at least one period")
 	f.IntVar(&b.devices, "devices", 5000, "devices of the rows habit")
 	f.Uint64Var(&b.seed, "seed", 1, "from which the devices of the row habit-mixed draw their habits")
 	f.IntVar(&b.connections, "connections", 19_000, "most connections of the rows of idle connections and of growth")
