@@ -58,6 +58,12 @@ func After(d time.Duration) func(Result) time.Duration {
 	return func(Result) time.Duration { return d }
 }
 
+// Aligned returns a Job.Next that waits for the next multiple of period. Jobs whose periods are
+// multiples of each other then run at the same moments, and can share a commit.
+func Aligned(period time.Duration) func(Result) time.Duration {
+	return func(Result) time.Duration { return sleep.Aligned(period) }
+}
+
 // RetryAfter returns a Job.Retry that always waits for d.
 func RetryAfter(d time.Duration) sleep.Backoff { return sleep.Backoff{Min: d, Max: d} }
 

@@ -101,7 +101,7 @@ func (u *Uses) back(of map[useKey]use) {
 func (r *Service) KeepUses(ctx context.Context) {
 	background.Run(ctx, r.core.Log, background.Job{
 		Do:      r.StoreUses,
-		Every:   keepUsesEvery,
+		Next:    background.Aligned(keepUsesEvery),
 		Wake:    r.uses.filled(),
 		Failure: "cannot store when tokens were last used; will retry",
 	})
@@ -125,7 +125,7 @@ func (r *Service) StoreUses(ctx context.Context) error {
 }
 
 func (r *Service) storeUses(ctx context.Context, batch []useKey, all map[useKey]use) error {
-	return r.core.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+	return store.UpdateShared(store.ForAll(ctx), r.core.DB, len(batch), func(tx *store.Tx) error {
 		ctx := context.WithoutCancel(ctx) // saves each statement a goroutine; tx ends with ctx anyway
 		for _, k := range batch {
 			x := all[k]

@@ -187,6 +187,7 @@ func (c *Checker) open(ctx context.Context, r Replica) (*view, error) {
 type readOnly struct {
 	store.KeyHolder
 	store.ChangeFeed
+	store.SharedCommits
 	replica store.Viewer
 }
 

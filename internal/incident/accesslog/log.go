@@ -128,6 +128,6 @@ func (l *Log) Run(ctx context.Context) {
 	const failure = "cannot write the activity log; retrying"
 	prune := func(ctx context.Context) error { return l.prune(ctx, maxStored) }
 	background.Run(ctx, l.Log,
-		background.Job{Do: l.Write, Every: writeEvery, Failure: failure},
+		background.Job{Do: l.Write, Next: background.Aligned(writeEvery), Failure: failure},
 		background.Job{Do: prune, Every: time.Hour, Failure: failure})
 }

@@ -53,7 +53,7 @@ func (l *Log) Write(ctx context.Context) error {
 			rows = append(rows, []any{org, s.began, s.ended, l.run, len(sealed), sealed})
 		}
 	}
-	err := l.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+	err := store.UpdateShared(store.ForAll(ctx), l.DB, len(rows), func(tx *store.Tx) error {
 		const q = `INSERT INTO activity_segment (org, began_at, ended_at, run, size, events) SELECT id, $2, $3, $4, $5, $6` + records.FromOrg + `
 			ON CONFLICT (org, began_at) DO UPDATE SET ended_at = excluded.ended_at, size = excluded.size, events = excluded.events`
 		for _, row := range rows {

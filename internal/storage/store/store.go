@@ -40,6 +40,9 @@ type DB interface {
 	// Changes returns the feed of what updates announce.
 	Changes() *ChangeFeed
 
+	// Shared returns the state of UpdateShared.
+	Shared() *SharedCommits
+
 	// Close waits for what runs and gives the files free.
 	Close() error
 }

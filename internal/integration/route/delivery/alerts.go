@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 const (
@@ -19,16 +20,21 @@ const (
 )
 
 func (r *Runner) keepTending(ctx context.Context) {
-	background.Every(ctx, tendEvery, func() { r.Tend(ctx, time.Now()) })
+	tend := func(ctx context.Context) error {
+		r.Tend(ctx, time.Now())
+		return nil
+	}
+	background.Run(ctx, r.log, background.Job{Do: tend, Next: background.Aligned(tendEvery)})
 }
 
 // Tend stores the counts, raises the alerts that are due at now, and has idle workers check their rights.
 // Run calls it every few seconds.
 func (r *Runner) Tend(ctx context.Context, now time.Time) {
+	r.saveAllCounts(ctx)
 	for _, g := range r.all() {
 		job, parts := g.current()
 		for _, p := range parts {
-			if p.tend(ctx, tending{Now: now, TakeTurns: g.crowded.Load()}) && len(parts) > 1 {
+			if p.tend(ctx, tending{Now: now, TakeTurns: g.crowded.Load(), Saved: true}) && len(parts) > 1 {
 				g.crowded.Store(true)
 			}
 		}
@@ -38,15 +44,38 @@ func (r *Runner) Tend(ctx context.Context, now time.Time) {
 	}
 }
 
+// saveAllCounts has many workers store their counts together, so that they share a commit.
+func (r *Runner) saveAllCounts(ctx context.Context) {
+	var all []*part
+	for _, g := range r.all() {
+		_, parts := g.current()
+		all = append(all, parts...)
+	}
+	for some := range slices.Chunk(all, store.SharedRows) {
+		inParallel(some, func(p *part) error {
+			_, err := saveWorker.Call(ctx, p.slot.Worker(), none{})
+			return err // part.tend reports a worker that cannot be reached
+		})
+	}
+}
+
 // tending is what Tend tells a worker.
 type tending struct {
 	Now       time.Time
 	TakeTurns bool
+	Saved     bool // control has called saveWorker, which that of an earlier release does not
+}
+
+func (w *worker) save(ctx context.Context, _ none) (none, error) {
+	if err := w.saveCounts(ctx); err != nil && ctx.Err() == nil {
+		w.log.Warn("cannot save the counts of a route; retrying", "org", string(w.key.Org), "route", w.key.ID, "err", err)
+	}
+	return none{}, nil
 }
 
 func (w *worker) tend(ctx context.Context, t tending) (crowded bool) {
-	if err := w.saveCounts(ctx); err != nil && ctx.Err() == nil {
-		w.log.Warn("cannot save the counts of a route; retrying", "org", string(w.key.Org), "route", w.key.ID, "err", err)
+	if !t.Saved {
+		_, _ = w.save(ctx, none{}) // it logs its errors
 	}
 	w.flushUsage(ctx)
 	w.reportLosses(ctx)

@@ -19,6 +19,7 @@ const (
 const (
 	getReport    worklink.Method[int, report]   = "job.report"
 	tendWorker   worklink.Method[tending, bool] = "job.tend"
+	saveWorker   worklink.Method[none, none]    = "job.save"
 	skipMessages worklink.Method[[]string, int] = "job.skip"
 	wakeWorker   worklink.Signal                = "job.wake"
 )

@@ -86,7 +86,7 @@ func (l *ledger) row() string {
 const rowsOfJob = `org = $1 AND (route = $2 OR route LIKE $2 || '/%')`
 
 func (l *ledger) save(ctx context.Context, r record) (none, error) {
-	return none{}, l.runner.cfg.DB.Update(ctx, func(tx *store.Tx) error { return l.writeRecord(ctx, tx, r) })
+	return none{}, store.UpdateShared(ctx, l.runner.cfg.DB, 1, func(tx *store.Tx) error { return l.writeRecord(ctx, tx, r) })
 }
 
 func (l *ledger) writeRecord(ctx context.Context, tx *store.Tx, r record) error {

@@ -49,6 +49,7 @@ type Config struct {
 type DB struct {
 	store.KeyHolder
 	store.ChangeFeed
+	store.SharedCommits
 
 	holder *holder
 	turn   chan struct{} // one token: held by the update that runs

@@ -30,6 +30,7 @@ func (db *DB) Heartbeat(ctx context.Context) error {
 type Server struct {
 	store.KeyHolder
 	store.ChangeFeed
+	store.SharedCommits
 	Name string // host and port
 	Led  bool   // the leader of a cluster holds the database on this very server
 

@@ -53,13 +53,14 @@ func (db *DB) Lead(ctx context.Context, propose Propose) (store.DB, error) {
 	}
 	defer func() { <-db.turn }()
 	err := migrate(context.WithValue(ctx, proposeKey{}, propose), db.write, migrations.Files())
-	return leading{db, propose, new(store.ChangeFeed)}, errors.Join(explain(db.path, err), db.settle())
+	return leading{db, propose, new(store.ChangeFeed), new(store.SharedCommits)}, errors.Join(explain(db.path, err), db.settle())
 }
 
 type leading struct {
 	db      *DB
 	propose Propose
 	feed    *store.ChangeFeed // its own, so that the listeners end with the leadership
+	shared  *store.SharedCommits
 }
 
 func (l leading) View(ctx context.Context, fn func(*store.Tx) error) error { return l.db.View(ctx, fn) }
@@ -71,6 +72,8 @@ func (l leading) Update(ctx context.Context, fn func(*store.Tx) error) error {
 func (l leading) UseKeys(k store.Keys) { l.db.UseKeys(k) }
 
 func (l leading) Changes() *store.ChangeFeed { return l.feed }
+
+func (l leading) Shared() *store.SharedCommits { return l.shared }
 
 func (leading) Close() error { return nil }
 

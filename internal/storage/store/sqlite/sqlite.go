@@ -40,6 +40,7 @@ const (
 type DB struct {
 	store.KeyHolder
 	store.ChangeFeed
+	store.SharedCommits
 
 	path   string
 	turn   chan struct{} // one token: held by the update that runs
