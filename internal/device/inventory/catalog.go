@@ -9,7 +9,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/iam/records"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -19,8 +18,7 @@ const maxStale = 200_000
 
 // A catalog holds the summaries of one organisation's devices.
 type catalog struct {
-	db    store.DB
-	org   auth.OrgID
+	reader
 	batch int
 	used  time.Time // guarded by Service.mu
 
@@ -36,8 +34,8 @@ type catalog struct {
 	views views
 }
 
-func newCatalog(db store.DB, org auth.OrgID, batch int) *catalog {
-	return &catalog{db: db, org: org, batch: batch, turn: make(chan struct{}, 1), stale: map[records.DeviceName]struct{}{}}
+func newCatalog(r reader, batch int) *catalog {
+	return &catalog{reader: r, batch: batch, turn: make(chan struct{}, 1), stale: map[records.DeviceName]struct{}{}}
 }
 
 // markStale has devices read again by the next update. It reports false if too many wait.
@@ -96,7 +94,7 @@ func (c *catalog) load(ctx context.Context) error {
 	if len(c.loading) > 0 {
 		after = c.loading[len(c.loading)-1].name()
 	}
-	batch, err := readAfter(ctx, c.db, c.org, after, c.batch)
+	batch, err := c.readAfter(ctx, after, c.batch)
 	if err != nil {
 		return err
 	}
@@ -117,7 +115,7 @@ func (c *catalog) refresh(ctx context.Context) error {
 	if len(names) == 0 {
 		return nil
 	}
-	existing, err := readNamed(ctx, c.db, c.org, names)
+	existing, err := c.readNamed(ctx, names)
 	if err != nil {
 		c.markStale(names...)
 		return err

@@ -93,7 +93,7 @@ func (s *Service) catalog(org auth.OrgID) *catalog {
 	defer s.mu.Unlock()
 	c := s.catalogs[org]
 	if c == nil {
-		c = newCatalog(s.DB, org, s.batch)
+		c = newCatalog(s.readerOf(org), s.batch)
 		s.catalogs[org] = c
 	}
 	c.used = time.Now()

@@ -13,21 +13,30 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-const selectSummaries = `SELECT d.type, d.id, d.gateway_type, d.gateway_id, d.disabled, d.info, ` + records.OwnersMetadata + `, ` +
+const selectSummaries = `SELECT d.type, d.id, d.gateway_type, d.gateway_id, d.disabled, d.created_at, d.info, ` + records.OwnersMetadata + `, ` +
 	presence.OwnConnection + records.FromAllDevices + presence.JoinOwnConnection + `WHERE d.org = $1 AND `
 
+// A reader reads the summaries of one organisation.
+type reader struct {
+	db       store.DB
+	presence *presence.Service // may be nil
+	org      auth.OrgID
+}
+
+func (s *Service) readerOf(org auth.OrgID) reader { return reader{s.DB, s.Presence, org} }
+
 // readAfter reads up to limit devices that follow one in the order of the table.
-func readAfter(ctx context.Context, db store.DB, org auth.OrgID, after records.DeviceName, limit int) ([]summary, error) {
-	return read(ctx, db, `(d.type, d.id) > ($2, $3) ORDER BY d.type, d.id LIMIT $4`, org, after.Type, after.ID, limit)
+func (r reader) readAfter(ctx context.Context, after records.DeviceName, limit int) ([]summary, error) {
+	return r.read(ctx, `(d.type, d.id) > ($2, $3) ORDER BY d.type, d.id LIMIT $4`, r.org, after.Type, after.ID, limit)
 }
 
 // readNamed reads those of the named devices that exist.
-func readNamed(ctx context.Context, db store.DB, org auth.OrgID, names []records.DeviceName) ([]summary, error) {
+func (r reader) readNamed(ctx context.Context, names []records.DeviceName) ([]summary, error) {
 	var all []summary
 	for some := range slices.Chunk(names, records.NamesAtOnce) {
-		q := iam.Statement{Args: []any{org}}
+		q := iam.Statement{Args: []any{r.org}}
 		named := `(d.type, d.id) IN ` + records.NameList(&q, some)
-		found, err := read(ctx, db, named, q.Args...)
+		found, err := r.read(ctx, named, q.Args...)
 		if err != nil {
 			return nil, err
 		}
@@ -36,11 +45,11 @@ func readNamed(ctx context.Context, db store.DB, org auth.OrgID, names []records
 	return all, nil
 }
 
-func read(ctx context.Context, db store.DB, condition string, args ...any) (all []summary, err error) {
-	err = db.View(ctx, func(tx *store.Tx) error {
+func (r reader) read(ctx context.Context, condition string, args ...any) (all []summary, err error) {
+	err = r.db.View(ctx, func(tx *store.Tx) error {
 		all = nil
 		return store.Each(ctx, tx, func(rows *sql.Rows) error {
-			d, err := scan(rows)
+			d, err := r.scan(rows)
 			all = append(all, d)
 			return err
 		}, selectSummaries+condition, args...)
@@ -51,12 +60,13 @@ func read(ctx context.Context, db store.DB, condition string, args ...any) (all 
 	return all, nil
 }
 
-func scan(rows *sql.Rows) (summary, error) {
+func (r reader) scan(rows *sql.Rows) (summary, error) {
 	var name, gateway records.DeviceName
 	var disabled, connected bool
 	var stored, metadata string
-	var leftAt, reportedAt int64
-	if err := rows.Scan(&name.Type, &name.ID, &gateway.Type, &gateway.ID, &disabled, &stored, &metadata, &connected, &leftAt, &reportedAt); err != nil {
+	var createdAt, leftAt, reportedAt int64
+	err := rows.Scan(&name.Type, &name.ID, &gateway.Type, &gateway.ID, &disabled, &createdAt, &stored, &metadata, &connected, &leftAt, &reportedAt)
+	if err != nil {
 		return summary{}, err
 	}
 	info := records.DeviceInfo{
@@ -69,6 +79,9 @@ func scan(rows *sql.Rows) (summary, error) {
 	d := summarise(name, gateway, info)
 	d.disabled, d.connected, d.leftAt = disabled, connected, leftAt
 	d.reportedAt = reportedAt
+	if r.presence != nil {
+		d.reportedAt = max(reportedAt, r.presence.UnstoredReport(r.org, name, createdAt))
+	}
 	d.addMetadata(metadata)
 	return d, nil
 }

@@ -113,7 +113,7 @@ func (s *Service) Rows(ctx context.Context, a iam.Actor, org auth.OrgID, devices
 		own, gateway := connections[name], stored[d.Gateway]
 		l := link{disabled: d.Disabled, connected: own.Connected, leftAt: store.MicrosOrZero(own.Until), refusedAt: refusedAt[name]}
 		l.gatewayConnected, l.gatewayLeftAt = gateway.connected, gateway.leftAt
-		l.reportedAt = max(stored[name.String()].reportedAt, s.Presence.UnstoredReport(d))
+		l.reportedAt = stored[name.String()].reportedAt
 		all[i] = Row{Device: d, State: stateNames[l.state()], Connection: own, ViaGateway: l.state() == online && !own.Connected}
 		if alarmed.Has(name.String()) {
 			all[i].Alarms = countAlarms(alarms, name)
@@ -134,7 +134,7 @@ func (s *Service) withGateways(ctx context.Context, org auth.OrgID, devices []re
 			names[records.SplitName(d.Gateway)] = true
 		}
 	}
-	found, err := readNamed(iam.ForOrg(ctx, org), s.DB, org, slices.Collect(maps.Keys(names)))
+	found, err := s.readerOf(org).readNamed(iam.ForOrg(ctx, org), slices.Collect(maps.Keys(names)))
 	if err != nil {
 		return nil, err
 	}

@@ -3,7 +3,8 @@
 //
 // It is told by the broker, writes a little later and for many at a time, and so costs
 // a connect next to nothing. What it says is up to some seconds old, and a crash can
-// lose as much of it: who must know at once listens to the messages about connections.
+// lose as much of it, or 30 seconds of the reports through other clients: who must know at
+// once listens to the messages about connections.
 // It keeps the last lines about each client and no history beyond that.
 package presence
 
@@ -11,10 +12,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 	"log/slog"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -31,11 +32,11 @@ import (
 
 const (
 	writeEvery = 2 * time.Second
-	countEvery = time.Minute // what was used
-	atOnce     = 1000        // clients in one transaction
-	maxLog     = 2000        // characters of the log of a client, about 20 lines
-	maxApps    = 10_000      // applications of an organisation; their names are their own
-	maxPending = 200_000     // clients that wait to be written; then lines are left out
+	countEvery = time.Minute      // what was used
+	atOnce     = store.SharedRows // clients in one transaction
+	maxLog     = 2000             // characters of the log of a client, about 20 lines
+	maxApps    = 10_000           // applications of an organisation; their names are their own
+	maxPending = 200_000          // clients that wait to be written; then lines are left out
 )
 
 // Who ended a connection.
@@ -79,7 +80,7 @@ type Config struct {
 // from any goroutine.
 type Service struct {
 	Config
-	writing sync.Mutex // keeps two calls of Write in order
+	writing sync.Mutex // keeps two calls of writeStates in order
 	mu      sync.Mutex // guards pending, open and early
 	pending map[key]*news
 	open    map[key]int  // connections of devices that choose their client identifiers
@@ -121,14 +122,14 @@ func New(c Config) *Service {
 		s.early = map[key]bool{}
 	}
 	if c.DeviceRegistry != nil {
-		c.DeviceRegistry.SetLastSeen(lastSeenColumns)
+		c.DeviceRegistry.SetLastSeen(devices.LastSeen{Columns: lastSeenColumns, Unstored: s.UnstoredReport})
 	}
 	s.reports.byOrg = map[auth.OrgID]*reportQueue{}
 	s.mapped = newMappedDevices(s.note)
 	return s
 }
 
-// Watch has w told whenever the stored state of a device's connection has changed.
+// Watch has w told whenever the stored state of a device's connection has changed, or the time of its last report.
 func (s *Service) Watch(w devices.Watcher) { s.watchers.Add(w) }
 
 // Note takes an Event. It does not wait.
@@ -258,6 +259,7 @@ func (s *Service) Run(ctx context.Context) {
 	s.try(ctx, "count devices", s.countDevices)
 	write := func(ctx context.Context) error {
 		s.mapped.expire(s.Now())
+		s.announceReports()
 		return s.keep(ctx)
 	}
 	today, hours := dayOf(s.Now()), s.Now().Hour()
@@ -275,8 +277,17 @@ func (s *Service) Run(ctx context.Context) {
 		}
 		return nil
 	}
+	var reporting sync.WaitGroup // a large fleet's reports must not hold up the states
+	defer reporting.Wait()
+	reporting.Go(func() {
+		background.Run(ctx, s.Log, background.Job{
+			Do:      func(ctx context.Context) error { return s.writeReports(ctx, reportsAtOnce) },
+			Next:    background.Aligned(storeReportsEvery),
+			Failure: "could not write when devices were last seen; retrying",
+		})
+	})
 	background.Run(ctx, s.Log,
-		background.Job{Do: write, Every: writeEvery, Failure: "could not write who is connected; retrying"},
+		background.Job{Do: write, Next: background.Aligned(writeEvery), Failure: "could not write who is connected; retrying"},
 		background.Job{Do: count, Every: countEvery})
 }
 
@@ -286,7 +297,7 @@ func (s *Service) try(ctx context.Context, what string, do func(context.Context)
 	}
 }
 
-// keep is Write, once it is written that nobody was connected at the start.
+// keep is writeStates, once it is written that nobody was connected at the start.
 func (s *Service) keep(ctx context.Context) error {
 	if !s.begun {
 		if err := s.nobody(ctx); err != nil {
@@ -294,16 +305,23 @@ func (s *Service) keep(ctx context.Context) error {
 		}
 		s.begun = true
 	}
-	return s.Write(ctx)
+	return s.writeStates(ctx)
 }
 
 // Close writes what there is, when Run has ended and nobody connects any more.
 func (s *Service) Close(ctx context.Context) error {
-	return errors.Join(s.Write(ctx), s.writeCarried(ctx))
+	return errors.Join(s.writeStates(ctx), s.writeCarried(ctx), s.writeReports(ctx, math.MaxInt))
 }
 
-// Write writes what was noted. What cannot be written stays noted.
+// Write writes the connections that were noted, and the oldest reports. What cannot be written stays noted.
 func (s *Service) Write(ctx context.Context) error {
+	if err := s.writeStates(ctx); err != nil {
+		return err
+	}
+	return s.writeReports(ctx, atOnce)
+}
+
+func (s *Service) writeStates(ctx context.Context) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	s.mu.Lock()
@@ -320,7 +338,7 @@ func (s *Service) Write(ctx context.Context) error {
 			delete(all, k)
 		}
 	}
-	return s.writeReports(ctx)
+	return nil
 }
 
 // back gives back what could not be written, as far as nothing later is known.
@@ -345,7 +363,7 @@ func (s *Service) back(all map[key]*news) {
 }
 
 func (s *Service) writeSome(ctx context.Context, batch []key, all map[key]*news) error {
-	return outage.Wrap(s.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+	return outage.Wrap(store.UpdateShared(store.ForAll(ctx), s.DB, len(batch), func(tx *store.Tx) error {
 		ctx := context.WithoutCancel(ctx) // saves each statement a goroutine; tx ends with ctx anyway
 		reused, err := reusedIDs(ctx, tx, batch, all)
 		if err != nil {
@@ -363,56 +381,6 @@ func (s *Service) writeSome(ctx context.Context, batch []key, all map[key]*news)
 		}
 		return nil
 	}))
-}
-
-// The statements of write are long, so they are built once.
-var (
-	writeDevice           = upsertState(`uid` + records.FromDevices + `AND type = $4 AND id = $5`)
-	writeKnownApplication = upsertState(`''` + records.FromOrg + `AND $4 = '' AND $5 = ''`)
-	writeNewApplication   = upsertState(`''` + records.FromOrg + `AND $4 = '' AND $5 = ''
-		AND (SELECT COUNT(*) FROM client_state WHERE org = $1 AND kind = 3) < ` + fmt.Sprint(maxApps))
-)
-
-// upsertState returns a statement that stores a client's state. from selects its uid, or no row if it must not be stored.
-func upsertState(from string) string {
-	return `INSERT INTO client_state (org, client, kind, type, device, connected, connected_at, disconnected_at, cause, reason, protocol, address, log, uid)
-		SELECT $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, ` + from + `
-		ON CONFLICT (org, client) DO UPDATE SET uid = excluded.uid, kind = excluded.kind, connected = excluded.connected, cause = excluded.cause, reason = excluded.reason,
-			protocol = excluded.protocol, address = excluded.address,
-			connected_at = CASE WHEN excluded.connected_at > 0 OR client_state.uid <> excluded.uid THEN excluded.connected_at ELSE client_state.connected_at END,
-			disconnected_at = CASE WHEN excluded.disconnected_at > 0 OR client_state.uid <> excluded.uid THEN excluded.disconnected_at ELSE client_state.disconnected_at END,
-			log = CASE WHEN client_state.uid <> excluded.uid THEN excluded.log ELSE substr(excluded.log || client_state.log, 1, ` + fmt.Sprint(maxLog) + `) END`
-}
-
-// write writes what is new about one client. Who was deleted meanwhile is nowhere.
-func write(ctx context.Context, tx *store.Tx, k key, n *news) error {
-	typ, id := n.Who.TypeAndID()
-	q := writeDevice
-	if n.Who.Kind == auth.Application {
-		q = writeNewApplication
-		typ, id = "", ""
-		const known = `SELECT COUNT(*) FROM client_state WHERE org = $1 AND client = $2`
-		var there int
-		if err := tx.QueryRowContext(ctx, known, k.org, k.client).Scan(&there); err != nil {
-			return fmt.Errorf("look for client: %w", err)
-		}
-		if there > 0 {
-			q = writeKnownApplication
-		}
-	}
-	written, err := store.Affected(ctx, tx, q, k.org, k.client, int64(n.Who.Kind), typ, id, n.Connected, n.connected, n.disconnected,
-		n.Cause, printable(n.Reason), n.Protocol, n.Address, n.log)
-	if err != nil || written > 0 {
-		return errs.While("write state of client", err)
-	}
-	return writeGone(ctx, tx, k, n)
-}
-
-// writeGone ends the connection of a deleted device, which would else be counted for as long as the server runs.
-func writeGone(ctx context.Context, tx *store.Tx, k key, n *news) error {
-	const gone = `UPDATE client_state SET connected = FALSE, disconnected_at = $3 WHERE org = $1 AND client = $2 AND connected`
-	_, err := tx.ExecContext(ctx, gone, k.org, k.client, max(n.connected, n.disconnected))
-	return errs.While("write end of client", err)
 }
 
 // forget deletes what nobody asks for any more: applications that were away for a

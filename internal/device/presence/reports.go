@@ -2,6 +2,10 @@ package presence
 
 import (
 	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -13,22 +17,30 @@ import (
 
 // A device behind an application or a gateway has no connection of its own, so its events say when it was last seen.
 // Storing that for each event would cost more than the event. The times wait in memory instead, one for each device,
-// and each Write stores the atOnce of an organisation that have waited longest.
+// where readers find them with UnstoredReport. They are stored in the order of their table, so that many share a page.
 
-// spareReports is how many more names than registered devices may wait: an application can make them up.
-const spareReports = 100_000
+const (
+	storeReportsEvery = 30 * time.Second
+	// reportsAtOnce is how many of an organisation's times are stored then: those that have waited longest.
+	reportsAtOnce = 15_000
+	// spareReports is how many more names than registered devices may wait: an application can make them up.
+	spareReports = 100_000
+)
 
 // A reportQueue has the times of one organisation that are not stored yet.
 type reportQueue struct {
-	order   []string         // TYPE:ID, the oldest first
-	times   map[string]int64 // in Unix microseconds
-	devices int              // registered ones, as counted last
-	counted time.Time
+	order       []string         // TYPE:ID, the oldest first
+	times       map[string]int64 // in Unix microseconds
+	justStored  map[string]int64 // by the last write, for a reader whose snapshot is older than that
+	unannounced map[string]bool  // the watchers have not heard of their times
+	devices     int              // registered ones, as counted last
+	counted     time.Time
 }
 
 type reportQueues struct {
-	mu    sync.Mutex // guards byOrg and its queues
-	byOrg map[auth.OrgID]*reportQueue
+	writing sync.Mutex // one writeReports at a time; taken before mu
+	mu      sync.Mutex // guards byOrg and its queues
+	byOrg   map[auth.OrgID]*reportQueue
 }
 
 // Reported notes that an event was sent for a device, given as TYPE:ID, or that it has asked for updates. It does not wait.
@@ -37,7 +49,7 @@ func (s *Service) Reported(org auth.OrgID, device string, at time.Time) {
 	defer s.reports.mu.Unlock()
 	q := s.reports.byOrg[org]
 	if q == nil {
-		q = &reportQueue{times: map[string]int64{}}
+		q = &reportQueue{times: map[string]int64{}, justStored: map[string]int64{}, unannounced: map[string]bool{}}
 		s.reports.byOrg[org] = q
 	}
 	before, waits := q.times[device]
@@ -48,20 +60,50 @@ func (s *Service) Reported(org auth.OrgID, device string, at time.Time) {
 		q.order = append(q.order, device)
 	}
 	q.times[device] = max(before, at.UnixMicro())
+	if len(q.unannounced) < reportsAtOnce { // the others are announced when they are stored
+		q.unannounced[device] = true
+	}
 }
 
-// UnstoredReport returns the time of a device's last report in Unix microseconds, or 0 if it is stored or there was none.
-func (s *Service) UnstoredReport(d records.Device) int64 {
+// UnstoredReport returns the time of the last report of the device that was created at a time, both in Unix microseconds.
+// It returns 0 if the database has that, or there was none. Call it after reading the database.
+func (s *Service) UnstoredReport(org auth.OrgID, name records.DeviceName, created int64) int64 {
 	s.reports.mu.Lock()
 	defer s.reports.mu.Unlock()
-	q := s.reports.byOrg[d.Org]
+	q := s.reports.byOrg[org]
 	if q == nil {
 		return 0
 	}
-	if at := q.times[d.Name().String()]; at >= d.Created.UnixMicro() {
+	device := name.String()
+	if at := max(q.times[device], q.justStored[device]); at >= created {
 		return at
 	}
 	return 0
+}
+
+// announceReports tells the watchers of up to atOnce devices of each organisation that have reported.
+func (s *Service) announceReports() {
+	for org, devices := range s.reports.takeUnannounced() {
+		for _, device := range devices {
+			s.watchers.Announce(org, records.SplitName(device))
+		}
+	}
+}
+
+func (r *reportQueues) takeUnannounced() map[auth.OrgID][]string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	taken := map[auth.OrgID][]string{}
+	for org, q := range r.byOrg {
+		for device := range q.unannounced {
+			if len(taken[org]) == atOnce {
+				break
+			}
+			taken[org] = append(taken[org], device)
+			delete(q.unannounced, device)
+		}
+	}
+	return taken
 }
 
 type report struct {
@@ -69,13 +111,14 @@ type report struct {
 	at     int64
 }
 
-// oldest returns the next batch of each organisation, which stays in its queue.
-func (r *reportQueues) oldest() map[auth.OrgID][]report {
+// oldest returns up to limit times of each organisation, which stay in their queues.
+func (r *reportQueues) oldest(limit int) map[auth.OrgID][]report {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	maps.DeleteFunc(r.byOrg, func(_ auth.OrgID, q *reportQueue) bool { return len(q.order) == 0 })
 	batches := map[auth.OrgID][]report{}
 	for org, q := range r.byOrg {
-		for _, device := range q.order[:min(len(q.order), atOnce)] {
+		for _, device := range q.order[:min(len(q.order), limit)] {
 			batches[org] = append(batches[org], report{device, q.times[device]})
 		}
 	}
@@ -88,43 +131,60 @@ func (r *reportQueues) stored(org auth.OrgID, batch []report) (count bool) {
 	defer r.mu.Unlock()
 	q := r.byOrg[org]
 	q.order = q.order[len(batch):]
+	q.justStored = make(map[string]int64, len(batch))
 	for _, x := range batch {
-		if q.times[x.device] == x.at {
-			delete(q.times, x.device)
-		} else {
+		if q.times[x.device] != x.at {
 			q.order = append(q.order, x.device)
-		}
-	}
-	if len(q.order) == 0 {
-		delete(r.byOrg, org)
-	}
-	return len(q.order) > q.devices && time.Since(q.counted) > time.Minute && len(batch) == atOnce
-}
-
-// writeReports stores one batch for each organisation. The caller holds s.writing.
-func (s *Service) writeReports(ctx context.Context) error {
-	for org, batch := range s.reports.oldest() {
-		ctx := store.ForOrg(ctx, string(org))
-		if err := s.DB.Update(ctx, func(tx *store.Tx) error { return s.storeReports(ctx, tx, org, batch) }); err != nil {
-			return outage.Wrap(err)
-		}
-		if !s.reports.stored(org, batch) {
 			continue
 		}
-		devices, err := store.Value[int](ctx, s.DB, `SELECT COUNT(*)`+records.FromDevices, org)
-		if err != nil {
-			return outage.Wrap(err)
-		}
-		s.reports.mu.Lock()
-		q := s.reports.byOrg[org]
-		q.devices, q.counted = devices, time.Now()
-		s.reports.mu.Unlock()
+		q.justStored[x.device] = x.at
+		delete(q.times, x.device)
+		delete(q.unannounced, x.device)
 	}
+	return len(q.order) > q.devices && time.Since(q.counted) > time.Minute && len(batch) >= atOnce
+}
+
+// writeReports stores up to limit times of each organisation. The organisations write together, to share commits.
+func (s *Service) writeReports(ctx context.Context, limit int) error {
+	s.reports.writing.Lock()
+	defer s.reports.writing.Unlock()
+	batches := s.reports.oldest(limit)
+	results := make(chan error, len(batches))
+	for org, batch := range batches {
+		go func() { results <- s.writeReportsOf(store.ForOrg(ctx, string(org)), org, batch) }()
+	}
+	var failed []error
+	for range batches {
+		failed = append(failed, <-results)
+	}
+	return outage.Wrap(errors.Join(failed...))
+}
+
+func (s *Service) writeReportsOf(ctx context.Context, org auth.OrgID, batch []report) error {
+	slices.SortFunc(batch, func(a, b report) int { return strings.Compare(a.device, b.device) })
+	for some := range slices.Chunk(batch, atOnce) {
+		err := store.UpdateShared(ctx, s.DB, len(some), func(tx *store.Tx) error { return s.storeReports(ctx, tx, org, some) })
+		if err != nil {
+			return err
+		}
+	}
+	if !s.reports.stored(org, batch) {
+		return nil
+	}
+	devices, err := store.Value[int](ctx, s.DB, `SELECT COUNT(*)`+records.FromDevices, org)
+	if err != nil {
+		return err
+	}
+	s.reports.mu.Lock()
+	defer s.reports.mu.Unlock()
+	q := s.reports.byOrg[org]
+	q.devices, q.counted = devices, time.Now()
 	return nil
 }
 
 // storeReports skips the devices that did not exist at the time.
 func (s *Service) storeReports(ctx context.Context, tx *store.Tx, org auth.OrgID, batch []report) error {
+	ctx = context.WithoutCancel(ctx) // saves each statement a goroutine; tx ends with ctx anyway
 	const q = `INSERT INTO last_report (org, type, device, reported_at)
 		SELECT d.org, d.type, d.id, CAST($4 AS BIGINT)` + records.FromDevice + `AND d.created_at <= $4
 		ON CONFLICT (org, type, device) DO UPDATE SET reported_at = excluded.reported_at`

@@ -59,18 +59,6 @@ func (x *State) scan(row store.Scanner) error {
 	return err
 }
 
-// readLog reads lines as Note writes them. The last may have been cut.
-func readLog(s string) (all []Line) {
-	for line := range strings.Lines(s) {
-		at, text, _ := strings.Cut(line, " ")
-		t, err := time.Parse(timeFormat, at)
-		if text, whole := strings.CutSuffix(text, "\n"); err == nil && whole {
-			all = append(all, Line{t, text})
-		}
-	}
-	return all
-}
-
 // hideFormerCustomers removes from states what happened before their devices were handed over to reach.
 func (s *Service) hideFormerCustomers(ctx context.Context, org auth.OrgID, reach devices.Reach, states []State) error {
 	if !reach.Limited() {

@@ -21,7 +21,7 @@ type Reach struct {
 	org      auth.OrgID
 	limited  bool
 	groups   []string
-	lastSeen string // see Service.SetLastSeen
+	lastSeen *LastSeen // nil: conditions lack that field
 }
 
 // Reach is access.Guard.Permit for the packages outside iam. It returns with which devices of org a may do p.

@@ -34,12 +34,20 @@ func None(org auth.OrgID) Reach { return Reach{org: org, limited: true} }
 // WholeOrg is the function of that name, for conditions that may have last_seen.
 func (r *Service) WholeOrg(org auth.OrgID) Reach {
 	x := WholeOrg(org)
-	x.lastSeen, _ = r.lastSeen.Load().(string)
+	x.lastSeen = r.lastSeen.Load()
 	return x
 }
 
-// SetLastSeen gives conditions their field last_seen: the later of two SQL columns about a device d.
-func (r *Service) SetLastSeen(columns string) { r.lastSeen.Store(columns) }
+// LastSeen says when devices were last seen.
+type LastSeen struct {
+	// Columns are two SQL columns about a device d, of which the later counts: when it was seen itself, and through another client.
+	Columns string
+	// Unstored returns what replaces the second for the device that was created at a time, or 0. Both are in Unix microseconds.
+	Unstored func(org auth.OrgID, name records.DeviceName, created int64) int64
+}
+
+// SetLastSeen gives conditions their field last_seen.
+func (r *Service) SetLastSeen(l LastSeen) { r.lastSeen.Store(&l) }
 
 // Of returns the devices of a type, a group or both, without the checks of Select: a missing group has none.
 func Of(org auth.OrgID, typ, group string) Selection {
@@ -50,7 +58,7 @@ func Of(org auth.OrgID, typ, group string) Selection {
 // for x are simply not selected; Reach.Devices refuses them.
 func (x Reach) Select(ctx context.Context, tx *store.Tx, s selector.Selector) (Selection, error) {
 	parse := selector.Parse
-	if x.lastSeen == "" {
+	if x.lastSeen == nil {
 		parse = selector.ParseStanding
 	}
 	condition, err := parse(s.Where)
@@ -200,7 +208,7 @@ func (s Selection) columns(q *iam.Statement, group string) string {
 		columns += ", " + records.OwnersMetadata
 	}
 	if s.condition.UsesLastSeen {
-		columns += ", " + s.reach.lastSeen
+		columns += ", d.created_at, " + s.reach.lastSeen.Columns
 	}
 	return columns
 }
@@ -219,9 +227,9 @@ func (s Selection) scan(ctx context.Context, from store.Viewer, query string, ar
 	if s.condition.UsesMetadata {
 		fields = append(fields, &d.Metadata.JSON)
 	}
-	var seenItself, seenByOther int64
+	var created, seenItself, seenByOther int64
 	if s.condition.UsesLastSeen {
-		fields = append(fields, &seenItself, &seenByOther)
+		fields = append(fields, &created, &seenItself, &seenByOther)
 	}
 	err = from.View(ctx, func(tx *store.Tx) error {
 		batch, seen = Batch{}, 0
@@ -230,7 +238,10 @@ func (s Selection) scan(ctx context.Context, from store.Viewer, query string, ar
 				return err
 			}
 			seen++
-			d.LastSeen = max(seenItself, seenByOther)
+			if s.condition.UsesLastSeen {
+				unstored := s.reach.lastSeen.Unstored(s.reach.org, d.DeviceName, created)
+				d.LastSeen = max(seenItself, cmp.Or(unstored, seenByOther))
+			}
 			batch.Cursor = d.DeviceName
 			if allowed && s.condition.Matches(&d) {
 				batch.Devices = append(batch.Devices, d.DeviceName)

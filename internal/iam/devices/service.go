@@ -23,7 +23,7 @@ type Service struct {
 	deletions   atomic.Uint64
 	watchers    Watchers
 	dependents  []Dependent
-	lastSeen    atomic.Value // a string from SetLastSeen
+	lastSeen    atomic.Pointer[LastSeen]
 	groupUses   []GroupUse
 	setAsides   []SetAside
 	lineages    sync.Map // auth.OrgID to *Lineages

@@ -41,9 +41,12 @@ func (ws *Watchers) each(tell func(Watcher)) {
 
 // DeviceChanged tells the watchers about a device when tx has been committed.
 func (ws *Watchers) DeviceChanged(tx *store.Tx, org auth.OrgID, typ, id string) {
-	tx.UnlessUndone(func() {
-		ws.each(func(w Watcher) { w.DeviceChanged(org, records.DeviceName{Type: typ, ID: id}) })
-	})
+	tx.UnlessUndone(func() { ws.Announce(org, records.DeviceName{Type: typ, ID: id}) })
+}
+
+// Announce tells the watchers about a device at once.
+func (ws *Watchers) Announce(org auth.OrgID, name records.DeviceName) {
+	ws.each(func(w Watcher) { w.DeviceChanged(org, name) })
 }
 
 // Watch has w told of every change to a device's name, details, gateway or disabled state.
