@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/cluster/worklink"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -58,7 +59,7 @@ func (s *Service) newSlot(f *feed, o order) *worklink.Slot {
 func (f *feed) merge(_ context.Context, d digest) (struct{}, error) {
 	now := f.now()
 	for _, e := range d.Events {
-		f.keep(name{e.Type, e.Device, e.Name}, arrived{e.Format, e.Payload, now.Add(-e.Age)})
+		f.keep(records.DeviceName{Type: e.Type, ID: e.Device}, arrived{e.Name, e.Format, e.Payload, now.Add(-e.Age)})
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -98,7 +99,7 @@ func (c *collector) Start(ctx context.Context, control worklink.Peer) (<-chan st
 		if err != nil {
 			return nil, err
 		}
-		c.feed = newFeed(partition.View(c.engine, o.Layout, o.Partition), time.Now)
+		c.feed = newFeed(partition.View(c.engine, o.Layout, o.Partition), time.Now, nil)
 		c.feed.topics.Store(topics)
 	}
 	id := engine.SessionID{Owner: auth.Principal{Org: o.Org, Kind: auth.System, ID: "latest"}, Client: "latest"}
@@ -108,7 +109,7 @@ func (c *collector) Start(ctx context.Context, control worklink.Peer) (<-chan st
 	}
 	c.control, c.subscribed = control, true
 	if control.Remote() {
-		c.sending.Go(func() { background.Every(ctx, writeEvery, func() { c.send(context.WithoutCancel(ctx)) }) })
+		c.sending.Go(func() { background.Every(ctx, sendEvery, func() { c.send(context.WithoutCancel(ctx)) }) })
 	}
 	return c.feed.consumer.Done(), nil
 }
@@ -123,9 +124,7 @@ func (c *collector) Finish(ctx context.Context, _ bool) {
 	// The waiting events outlast an outage and a change of layout. After any other loss, as by a restore, they must not be written.
 	lost := c.feed.consumer.Lost()
 	if lost != nil && !engine.InDoubt(lost) && !errors.Is(lost, engine.ErrLayout) {
-		c.feed.writing.Lock()
-		c.feed.take()
-		c.feed.writing.Unlock()
+		c.feed.discard()
 	}
 	_ = c.feed.consumer.Discard(ctx) // otherwise the next collector takes the session over
 	if c.control.Remote() {
@@ -137,9 +136,12 @@ func (c *collector) send(ctx context.Context) {
 	c.feed.writing.Lock() // digests must not overtake each other
 	defer c.feed.writing.Unlock()
 	all, skipped := c.feed.take()
+	defer c.feed.finish(nil)
 	d := digest{Skipped: skipped + c.feed.consumer.TakeSkipped()}
-	for n, e := range all {
-		d.Events = append(d.Events, collected{n.typ, n.device, n.event, e.format, e.payload, time.Since(e.at)})
+	for device, events := range all {
+		for _, e := range events {
+			d.Events = append(d.Events, collected{device.Type, device.ID, e.name, e.format, e.payload, time.Since(e.at)})
+		}
 	}
 	if len(d.Events)+d.Skipped > 0 {
 		_, _ = sendEvents.Call(ctx, c.control, d) // a broken link loses them, as a crash does

@@ -9,6 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -86,10 +87,14 @@ func (s *Service) Choose(ctx context.Context, a iam.Actor, org auth.OrgID, c Cho
 		}
 		return a.Record(ctx, tx, org, "org.latest", string(org), map[string]any{"kept": c.Kept, "days": c.Days, "before": map[string]any{"kept": before.Kept, "days": before.Days}})
 	}))
-	if err == nil {
-		s.supervisor.Wake()
+	if err != nil {
+		return err
 	}
-	return err
+	if f := s.feedOf(org); f != nil && !c.Kept {
+		f.discard()
+	}
+	s.supervisor.Wake()
+	return nil
 }
 
 // mayForAll checks that a has the permissions for all devices.
@@ -109,6 +114,10 @@ func (s *Service) Events(ctx context.Context, a iam.Actor, org auth.OrgID, typ, 
 	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.EventReceive, rbac.SomeDevices)
 	if err != nil {
 		return nil, err
+	}
+	d := records.DeviceName{Type: typ, ID: device}
+	if f := s.feedOf(org); f != nil && f.holds(d) {
+		_ = s.writeFeed(ctx, org, f, readLag) // the stored events are served all the same, and Run reports a failure
 	}
 	err = outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
 		handedOver, err := reach.DeviceSince(ctx, tx, typ, device)
@@ -137,7 +146,7 @@ func (s *Service) Events(ctx context.Context, a iam.Actor, org auth.OrgID, typ, 
 		return nil, outage.Wrap(err)
 	}
 	for i, e := range all {
-		if all[i].Payload, err = sealer.Open(nil, e.Payload, name{e.Type, e.Device, e.Name}.bound()); err != nil {
+		if all[i].Payload, err = sealer.Open(nil, e.Payload, bound(d, e.Name)); err != nil {
 			return nil, outage.Wrap(err)
 		}
 	}

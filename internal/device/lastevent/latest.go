@@ -1,18 +1,21 @@
 // Package lastevent keeps the latest event of each name that a device has sent, for
 // organisations that want it: programs that come later need not wait for the next.
 //
-// It receives events through a session of the engine, like any subscriber, and writes
-// them some at a time, sealed with the organisation's key. It promises no history, and
-// a crash can lose the last second, or two with partitions. Of a device it keeps MaxEvents names.
+// It receives events through a session of the engine, like any subscriber, and writes them every 30 seconds,
+// sealed with the organisation's key. A read has them written first, at most once a second. It promises no
+// history, and a crash can lose the last 30 seconds, but nothing that was read. Of a device it keeps MaxEvents names.
 package lastevent
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
+	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -38,11 +41,14 @@ const (
 	DefaultDays = 7  // for how long, where nothing else was said
 	MaxDays     = 45 // for how long at most
 
-	maxName    = 200      // bytes of an event's name and format; those of longer ones are not kept
-	maxWaiting = 16 << 20 // bytes of one organisation that wait to be written; more is not kept
-	overhead   = 256      // bytes that an event takes beside its texts, about
-	atOnce     = 500      // events in one transaction
-	writeEvery = time.Second
+	maxName    = 200            // bytes of an event's name and format; those of longer ones are not kept
+	maxWaiting = 16 << 20       // bytes of one organisation that wait to be written; more is not kept
+	overhead   = 256            // bytes that an event takes beside its texts, about
+	writeSoon  = maxWaiting / 8 // so many do not wait for writeEvery
+	atOnce     = 500            // devices in one transaction
+	writeEvery = 30 * time.Second
+	readLag    = time.Second // how old an event may be that a read does not show
+	sendEvery  = time.Second // from a partition's leader to control
 	tidyEvery  = time.Hour
 )
 
@@ -66,6 +72,7 @@ type Config struct {
 type Service struct {
 	Config
 	supervisor *consumer.Supervisor
+	filling    background.Signal // a feed has reached writeSoon
 
 	mu    sync.Mutex // guards feeds
 	feeds map[auth.OrgID]*feed
@@ -76,23 +83,25 @@ func New(c Config) *Service {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	return &Service{Config: c, supervisor: consumer.NewSupervisor(), feeds: map[auth.OrgID]*feed{}}
+	s := &Service{Config: c, supervisor: consumer.NewSupervisor(), filling: background.NewSignal(), feeds: map[auth.OrgID]*feed{}}
+	c.Devices.Watch(restoreWatcher{s})
+	return s
 }
 
-// A name is one event of one device.
-type name struct{ typ, device, event string }
+// A restoreWatcher drops the waiting events of an organisation that was restored or deleted.
+type restoreWatcher struct{ s *Service }
 
-// An arrived is an event that has not been written yet.
-type arrived struct {
-	format  string
-	payload []byte
-	at      time.Time
-}
+func (restoreWatcher) DeviceChanged(auth.OrgID, records.DeviceName) {}
 
-// size returns how much room an event takes while it waits. Most of what a device can
-// send is names without a payload.
-func (e arrived) size(n name) int {
-	return overhead + len(n.typ) + len(n.device) + len(n.event) + len(e.format) + len(e.payload)
+// OrgChanged must not wait for a write, because the database may be waiting for it.
+func (w restoreWatcher) OrgChanged(org auth.OrgID) {
+	f := w.s.feedOf(org)
+	if f == nil {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.waiting = waiting{}
 }
 
 // A feed holds the events of one organisation until they are written.
@@ -105,16 +114,18 @@ type feed struct {
 	layout     engine.Layout // that the collectors follow; zero outside a cluster, where one reads all partitions
 	collectors worklink.Slots
 
-	writing sync.Mutex // held while events are out of waiting that may be put back
+	filling background.Signal // is notified when the waiting events reach writeSoon; nil on a leader
+	writing sync.Mutex        // held from take to finish, and guards written
+	written time.Time         // when the last write began
 
 	mu      sync.Mutex // guards the fields below
-	waiting map[name]arrived
-	size    int
+	waiting waiting
+	taken   map[records.DeviceName][]arrived // being written
 	skipped int
 }
 
-func newFeed(e engine.Engine, now func() time.Time) *feed {
-	f := &feed{now: now, waiting: map[name]arrived{}}
+func newFeed(e engine.Engine, now func() time.Time, filling background.Signal) *feed {
+	f := &feed{now: now, filling: filling}
 	f.consumer = consumer.New(consumer.Config{Engine: e, Deliver: f.deliver})
 	return f
 }
@@ -127,27 +138,11 @@ func (f *feed) deliver(m *engine.Message) {
 	if !ok || m.Replayed || len(match.EventName())+len(match.Format) > maxName {
 		return
 	}
-	n, e := name{match.Type, match.Device, match.EventName()}, arrived{format: match.Format, payload: m.Payload, at: f.now()}
+	e := arrived{name: match.EventName(), format: match.Format, payload: m.Payload, at: f.now()}
 	if !topics.IsWatson() {
 		e.format = formatOf(m.Payload)
 	}
-	f.keep(n, e)
-}
-
-// keep copies an event, in place of the one of its name that waits.
-func (f *feed) keep(n name, e arrived) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	size := f.size + e.size(n)
-	if old, ok := f.waiting[n]; ok {
-		size -= old.size(n)
-	}
-	if size > maxWaiting {
-		f.skipped++
-		return
-	}
-	e.payload = append([]byte{}, e.payload...)
-	f.size, f.waiting[n] = size, e
+	f.keep(records.DeviceName{Type: match.Type, ID: match.Device}, e)
 }
 
 // formatOf returns the format of a payload whose topic does not state one.
@@ -168,28 +163,7 @@ func (s *Service) TypeChanged(ctx context.Context) { s.supervisor.Sync(ctx) }
 // the pause, because connected devices go on the moment that it ends.
 func (s *Service) FollowPartitions(ctx context.Context) { s.supervisor.Sync(ctx) }
 
-// take returns what waits to be written.
-func (f *feed) take() (all map[name]arrived, skipped int) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	all, skipped = f.waiting, f.skipped
-	f.waiting, f.size, f.skipped = map[name]arrived{}, 0, 0
-	return all, skipped
-}
-
-// back gives back what could not be written, as far as nothing later has arrived.
-func (f *feed) back(all map[name]arrived) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for n, e := range all {
-		if _, newer := f.waiting[n]; !newer && f.size+e.size(n) <= maxWaiting {
-			f.waiting[n] = e
-			f.size += e.size(n)
-		}
-	}
-}
-
-// Run keeps what arrives, until ctx ends.
+// Run keeps what arrives, until ctx ends. Call Write after it.
 func (s *Service) Run(ctx context.Context) {
 	var supervising sync.WaitGroup
 	defer supervising.Wait()
@@ -202,7 +176,8 @@ func (s *Service) Run(ctx context.Context) {
 		}
 	})
 	background.Run(ctx, s.Log,
-		background.Job{Do: s.Write, Every: writeEvery, Failure: "could not write the latest events; retrying"},
+		background.Job{Do: s.Write, Next: background.Aligned(writeEvery), Wake: s.filling, Retry: background.RetryAfter(time.Second),
+			Failure: "could not write the latest events; retrying"},
 		background.Job{Do: s.tidy, Every: tidyEvery, Failure: "could not delete old events; retrying"})
 }
 
@@ -235,12 +210,19 @@ func (s *Service) allFeeds() map[auth.OrgID]*feed {
 	return maps.Clone(s.feeds)
 }
 
+// feedOf returns nil if the organisation has no feed.
+func (s *Service) feedOf(org auth.OrgID) *feed {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.feeds[org]
+}
+
 // followOrg has the feed of an organisation receive its events, and makes the feed if there is none.
 func (s *Service) followOrg(ctx context.Context, org auth.OrgID, topics *mapping.Table) (err error) {
 	s.mu.Lock()
 	f := s.feeds[org]
 	if f == nil {
-		f = newFeed(s.Engine, s.Now)
+		f = newFeed(s.Engine, s.Now, s.filling)
 		s.feeds[org] = f
 	}
 	s.mu.Unlock()
@@ -306,94 +288,120 @@ func (s *Service) wanted(ctx context.Context) (map[auth.OrgID]*mapping.Table, er
 	return all, err
 }
 
-// Write writes what has arrived.
+// Write writes what has arrived. The organisations write together, to share commits.
 func (s *Service) Write(ctx context.Context) error {
+	feeds := s.allFeeds()
+	results := make(chan error, len(feeds))
+	for org, f := range feeds {
+		go func() { results <- s.writeFeed(store.ForOrg(ctx, string(org)), org, f, 0) }()
+	}
 	var failed []error
-	for org, f := range s.allFeeds() {
-		f.writing.Lock()
-		all, skipped := f.take()
-		skipped += f.consumer.TakeSkipped()
-		if skipped > 0 {
-			s.Log.Warn("latest events were not kept, because too many came at once", "org", string(org), "events", skipped)
-		}
-		if len(all) > 0 && s.AwaitDevices != nil && !f.topics.Load().IsWatson() {
-			s.AwaitDevices(ctx, org)
-		}
-		if err := s.writeOrg(ctx, org, all); err != nil {
-			f.back(all)
-			failed = append(failed, err)
-		}
-		f.writing.Unlock()
+	for range feeds {
+		failed = append(failed, <-results)
 	}
 	return errors.Join(failed...)
 }
 
-// writeOrg writes events of one organisation, some at a time, and takes those out of
-// all that it has written.
-func (s *Service) writeOrg(ctx context.Context, org auth.OrgID, all map[name]arrived) error {
+// writeFeed writes the events of one organisation, some at a time. What cannot be written goes on waiting.
+// It does nothing if the last write began less than pause ago.
+func (s *Service) writeFeed(ctx context.Context, org auth.OrgID, f *feed, pause time.Duration) error {
+	f.writing.Lock()
+	defer f.writing.Unlock()
+	if s.Now().Sub(f.written).Abs() < pause {
+		return nil
+	}
+	f.written = s.Now()
+	all, skipped := f.take()
+	// In the order of the primary key, each transaction touches few of its pages.
+	left := slices.SortedFunc(maps.Keys(all), func(a, b records.DeviceName) int {
+		return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.ID, b.ID))
+	})
+	defer func() { f.finish(left) }()
+	skipped += f.consumer.TakeSkipped()
+	if skipped > 0 {
+		s.Log.Warn("latest events were not kept, because too many came at once", "org", string(org), "events", skipped)
+	}
 	if len(all) == 0 {
 		return nil
+	}
+	if s.AwaitDevices != nil && !f.topics.Load().IsWatson() {
+		s.AwaitDevices(ctx, org)
 	}
 	sealer, err := s.Ring.Sealer(ctx, org)
 	if err != nil {
 		return fmt.Errorf("seal events: %w", err)
 	}
-	for len(all) > 0 {
-		var some []name
-		oldest := s.Now().UnixMilli()
-		for n, e := range all {
-			oldest = min(oldest, e.at.UnixMilli())
-			if some = append(some, n); len(some) == atOnce {
-				break
-			}
-		}
-		err := s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
-			choice, err := readChoice(ctx, tx, org)
-			if err != nil || !choice.Kept { // the feed may not have heard of that yet
-				return err
-			}
-			reused, err := records.ReusedAfter(ctx, tx, org, oldest)
-			if err != nil {
-				return err
-			}
-			for _, n := range some {
-				if all[n].at.UnixMilli() < reused[n.typ+":"+n.device] {
-					continue // it is from a deleted device that had the id
-				}
-				if err := write(ctx, tx, org, n, all[n], sealer.Seal(nil, all[n].payload, n.bound())); err != nil {
-					return err
-				}
-			}
-			return nil
+	for len(left) > 0 {
+		some := left[:min(len(left), atOnce)]
+		err := store.UpdateShared(ctx, s.DB, len(some)*store.SharedRows/atOnce, func(tx *store.Tx) error {
+			// Without a context that can end, a statement needs no goroutine. tx ends with ctx anyway.
+			return writeDevices(context.WithoutCancel(ctx), tx, sealer, org, some, all)
 		})
 		if err != nil {
 			return err
 		}
-		for _, n := range some {
-			delete(all, n)
+		left = left[len(some):]
+	}
+	return nil
+}
+
+func writeDevices(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, org auth.OrgID, some []records.DeviceName,
+	all map[records.DeviceName][]arrived) error {
+	choice, err := readChoice(ctx, tx, org)
+	if err != nil || !choice.Kept { // the feed may not have heard of that yet
+		return err
+	}
+	oldest := int64(math.MaxInt64)
+	for _, d := range some {
+		oldest = min(oldest, all[d][len(all[d])-1].at.UnixMilli())
+	}
+	reused, err := records.ReusedAfter(ctx, tx, org, oldest)
+	if err != nil {
+		return err
+	}
+	for _, d := range some {
+		own := arrivedSince(all[d], reused[d.String()]) // the others are from a deleted device that had the id
+		if err := write(ctx, tx, sealer, org, d, own); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
 // bound is what a payload is sealed together with, so that it opens nowhere else.
-func (n name) bound() []byte {
-	return []byte("keepmq latest event 1\x00" + n.typ + "\x00" + n.device + "\x00" + n.event)
+func bound(d records.DeviceName, event string) []byte {
+	return []byte("keepmq latest event 1\x00" + d.Type + "\x00" + d.ID + "\x00" + event)
 }
 
-// write writes one event, unless its device was deleted, and forgets those of names
-// that are too many.
-func write(ctx context.Context, tx *store.Tx, org auth.OrgID, n name, e arrived, sealed []byte) error {
-	const q = `INSERT INTO latest_event (org, type, device, event, format, payload, received_at)
-		SELECT org, type, id, $4, $5, $6, $7` + records.FromDevice + `
-		ON CONFLICT (org, type, device, event) DO UPDATE SET format = excluded.format, payload = excluded.payload, received_at = excluded.received_at`
-	if _, err := tx.ExecContext(ctx, q, org, n.typ, n.device, n.event, e.format, sealed, e.at.UnixMicro()); err != nil {
-		return fmt.Errorf("write event: %w", err)
+// write writes the events of a device, unless that was deleted, and forgets those of names that are too many.
+func write(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, org auth.OrgID, d records.DeviceName, events []arrived) error {
+	const (
+		update = `UPDATE latest_event SET format = $5, payload = $6, received_at = $7 WHERE org = $1 AND type = $2 AND device = $3 AND event = $4`
+		insert = `INSERT INTO latest_event (org, type, device, event, format, payload, received_at)
+			SELECT org, type, id, $4, $5, $6, $7` + records.FromDevice
+		// "+ 0" keeps SQLite from the index by age, in which it would search all events of the organisation.
+		prune = `DELETE FROM latest_event WHERE org = $1 AND type = $2 AND device = $3 AND event NOT IN (
+			SELECT event FROM latest_event WHERE org = $1 AND type = $2 AND device = $3 ORDER BY received_at + 0 DESC, event LIMIT $4)`
+	)
+	added := false
+	for _, e := range events {
+		args := []any{org, d.Type, d.ID, e.name, e.format, sealer.Seal(nil, e.payload, bound(d, e.name)), e.at.UnixMicro()}
+		replaced, err := store.Affected(ctx, tx, update, args...)
+		if err != nil {
+			return fmt.Errorf("replace event: %w", err)
+		}
+		if replaced > 0 {
+			continue
+		}
+		if err := store.Exec(ctx, tx, insert, args...); err != nil {
+			return fmt.Errorf("write event: %w", err)
+		}
+		added = true
 	}
-	const prune = `DELETE FROM latest_event WHERE org = $1 AND type = $2 AND device = $3 AND event NOT IN (
-		SELECT event FROM latest_event WHERE org = $1 AND type = $2 AND device = $3 ORDER BY received_at DESC, event LIMIT $4)`
-	_, err := tx.ExecContext(ctx, prune, org, n.typ, n.device, MaxEvents)
-	return errs.While("delete events of other names", err)
+	if !added {
+		return nil
+	}
+	return errs.While("delete events of other names", store.Exec(ctx, tx, prune, org, d.Type, d.ID, MaxEvents))
 }
 
 // tidy deletes events that are too old.

@@ -6,10 +6,13 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -176,19 +179,25 @@ func TestNames(t *testing.T) {
 	if got := w.events(t, ours); got != "a=1 " {
 		t.Errorf("events: %.100s", got)
 	}
-	f := &feed{now: time.Now, waiting: map[name]arrived{}}
+	f := newFeed(nil, time.Now, background.NewSignal())
 	f.topics.Store(mapping.Watson)
-	for i := range 100_000 {
-		n, err := topic.ParseName(fmt.Sprintf("iot-2/type/t/id/d/evt/%d/fmt/json", i))
+	for i := range 200_000 {
+		n, err := topic.ParseName(fmt.Sprintf("iot-2/type/t/id/%d/evt/%d/fmt/json", i/10, i))
 		must(t, err)
 		f.deliver(&engine.Message{Org: ours, Topic: n})
 	}
-	if len(f.waiting)*overhead > maxWaiting || f.skipped == 0 {
-		t.Errorf("%d events without a payload wait", len(f.waiting))
+	waiting := 0
+	for _, events := range f.waiting.events {
+		waiting += len(events)
 	}
+	if waiting*overhead > maxWaiting || f.skipped == 0 || len(f.filling) == 0 {
+		t.Errorf("%d events without a payload wait, %d are skipped, and the writer was woken %d times", waiting, f.skipped, len(f.filling))
+	}
+	size := f.waiting.size
 	all, _ := f.take()
-	if f.back(all); len(f.waiting) != len(all) {
-		t.Errorf("%d of %d are back", len(f.waiting), len(all))
+	f.finish(slices.Collect(maps.Keys(all)))
+	if f.waiting.size != size {
+		t.Errorf("%d of %d bytes are back", f.waiting.size, size)
 	}
 }
 

@@ -133,16 +133,19 @@ func (n *Node) run(ctx context.Context) error {
 func (n *Node) writeLast(ctx context.Context) {
 	last, stopLast := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer stopLast()
-	if e := n.registry.Credentials.StoreUses(last); e != nil { // nobody connects any more
-		n.log.Error("cannot store when tokens were last used", "err", e)
+	var writing sync.WaitGroup // together, so that a large fleet's reports leave time for the others
+	for failure, write := range map[string]func(context.Context) error{
+		"cannot store when tokens were last used":     n.registry.Credentials.StoreUses,
+		"cannot store the last disconnects and usage": n.presence.Close,
+		"cannot store the last minute's usage":        n.usageLog.Close,
+		"cannot write the end of the activity log":    n.activity.Write,
+		"cannot store the latest events":              n.latest.Write,
+	} {
+		writing.Go(func() {
+			if err := write(last); err != nil {
+				n.log.Error(failure, "err", err)
+			}
+		})
 	}
-	if e := n.presence.Close(last); e != nil {
-		n.log.Error("cannot store the last disconnects and usage", "err", e)
-	}
-	if e := n.usageLog.Close(last); e != nil {
-		n.log.Error("cannot store the last minute's usage", "err", e)
-	}
-	if e := n.activity.Write(last); e != nil {
-		n.log.Error("cannot write the end of the activity log", "err", e)
-	}
+	writing.Wait()
 }
