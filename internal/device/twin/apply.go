@@ -45,7 +45,7 @@ func newLot() *lot {
 const (
 	maxLot   = 4 << 20 // bytes of states and of what is told
 	maxTurn  = 100 * time.Millisecond
-	underWay = 64 // notices that are being published
+	underWay = 256 // notices that are being published
 )
 
 // apply makes events into states, and returns how many of them there was room for: at
@@ -72,15 +72,16 @@ func (f *feed) apply(ctx context.Context, events []arrived) (int, error) {
 		if err != nil {
 			return 0, err
 		}
+		paced := events[0].offset > 0 && n == len(events) && n < atOnce // no backlog waits for their commit
 		if c.isEmpty() {
-			return n, f.tell(ctx, l.told)
+			return n, f.tell(ctx, l.told, paced)
 		}
 		committed, err := commitLot.Call(ctx, f.control, c)
 		if err != nil {
 			return 0, err
 		}
 		if committed {
-			return n, f.tell(ctx, l.told)
+			return n, f.tell(ctx, l.told, paced)
 		}
 	}
 }
@@ -292,10 +293,11 @@ func (f *feed) compute(l *lot, events []arrived, position engine.Offset) int {
 
 // tell publishes notices in their order, and returns when all are on their way. Their
 // states are committed and will not be computed again, so it waits out a failover.
-func (f *feed) tell(ctx context.Context, all []notice) error {
+// With paced, the last of them may wait for the next sync of the message store.
+func (f *feed) tell(ctx context.Context, all []notice, paced bool) error {
 	for began := time.Now(); len(all) > 0; {
 		some := all[:min(len(all), underWay)]
-		results, err := f.publish(ctx, some)
+		results, err := f.publish(ctx, some, paced && len(some) == len(all))
 		if err != nil {
 			return err
 		}
@@ -318,7 +320,7 @@ func (f *feed) tell(ctx context.Context, all []notice) error {
 }
 
 // publish publishes notices together and returns the result of each.
-func (f *feed) publish(ctx context.Context, some []notice) ([]error, error) {
+func (f *feed) publish(ctx context.Context, some []notice, paced bool) ([]error, error) {
 	results, done := make([]error, len(some)), make(chan struct{}, len(some))
 	for i, n := range some {
 		name, err := topic.ParseName(n.topic)
@@ -330,7 +332,8 @@ func (f *feed) publish(ctx context.Context, some []notice) ([]error, error) {
 		if err != nil {
 			return nil, fmt.Errorf("encode notice: %w", err)
 		}
-		f.s.Engine.Publish(ctx, &engine.Message{Org: f.org, Topic: name, Payload: text, QoS: 1, From: self(f.org), NeverRefused: true}, func(err error) {
+		m := &engine.Message{Org: f.org, Topic: name, Payload: text, QoS: 1, From: self(f.org), NeverRefused: true, Paced: paced}
+		f.s.Engine.Publish(ctx, m, func(err error) {
 			results[i] = err
 			done <- struct{}{}
 		})

@@ -33,7 +33,7 @@ func TestNoticesOutlastAnOutage(t *testing.T) {
 	w := start(t)
 	host, client := remotetest.Away(t, w.engine)
 	f, done := &feed{s: New(Config{Engine: client, Log: w.Log}), org: ours}, make(chan error)
-	go func() { done <- f.tell(t.Context(), []notice{{topic: "trigger"}}) }()
+	go func() { done <- f.tell(t.Context(), []notice{{topic: "trigger"}}, false) }()
 	host.Recover(t)
 	must(t, <-done)
 	if got := w.heard(); len(got) != 1 {

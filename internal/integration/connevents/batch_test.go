@@ -19,7 +19,10 @@ type manualEngine struct {
 	started chan func(error)
 }
 
-func (e manualEngine) Publish(_ context.Context, _ *engine.Message, done func(error)) {
+func (e manualEngine) Publish(_ context.Context, m *engine.Message, done func(error)) {
+	if !m.Paced {
+		panic("a connection event would have a commit to itself")
+	}
 	e.started <- done
 }
 

@@ -352,6 +352,7 @@ func (s *Service) publish(ctx context.Context, m *engine.Message) error {
 // messages hears of its clients nevertheless, during wait.
 func (s *Service) startPublish(ctx context.Context, m *engine.Message) (wait func() error) {
 	m.NeverRefused = true
+	m.Paced = true // it has QoS 0, so nobody waits for the commit of what is retained
 	done := make(chan error, 1)
 	s.cfg.Engine.Publish(ctx, m, func(err error) { done <- err })
 	return func() error {

@@ -74,7 +74,7 @@ func (p *publisher) Write(ctx context.Context, b destination.Batch) error {
 			continue
 		}
 		started++
-		p.publish(ctx, m, received, func(err error) {
+		p.publish(ctx, m, received, b.Paced, func(err error) {
 			if err != nil {
 				refused.Store(true)
 			}
@@ -101,7 +101,7 @@ func (p *publisher) Write(ctx context.Context, b destination.Batch) error {
 	return nil
 }
 
-func (p *publisher) publish(ctx context.Context, m *destination.Message, received time.Time, done func(error)) {
+func (p *publisher) publish(ctx context.Context, m *destination.Message, received time.Time, paced bool, done func(error)) {
 	name, err := topic.ParseName(m.Topic)
 	if err != nil {
 		done(err)
@@ -121,6 +121,7 @@ func (p *publisher) publish(ctx context.Context, m *destination.Message, receive
 	}
 	p.engine.Publish(ctx, &engine.Message{
 		Org: p.org, Topic: name, Payload: m.Payload, Properties: properties.Carried(), QoS: min(m.QoS, 1), From: p.from, Expires: m.Expires,
+		Paced: paced,
 	}, done)
 }
 

@@ -294,7 +294,9 @@ func (w *worker) write(ctx context.Context, b *batch) error {
 	limit := callTimeout + time.Duration(b.size/slowestRate)*time.Second
 	started := time.Now()
 	err := within(ctx, limit, func(ctx context.Context) error {
-		return w.dest.Write(ctx, destination.Batch{Messages: b.messages, Upto: b.upto, Refusals: w.refusals, Reject: reject})
+		return w.dest.Write(ctx, destination.Batch{
+			Messages: b.messages, Upto: b.upto, Refusals: w.refusals, Reject: reject, Paced: b.inputs[0].queued && !w.windowFull,
+		})
 	})
 	if b.judgement.aborts {
 		w.resize(len(b.messages), time.Since(started), limit, nil)

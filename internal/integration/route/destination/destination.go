@@ -106,6 +106,8 @@ type Batch struct {
 	Upto     Position  // committed with the messages, where there are transactions
 	// Refusals is how many attempts in a row the destination has answered by rejecting everything.
 	Refusals int
+	// Paced says that no backlog waits behind these messages, so they may share a sync of the message store.
+	Paced bool
 
 	// Reject must keep the rejections durably before it returns. Write calls it at most once, with
 	// ascending indexes, and before it commits Upto: a crash cannot lose a rejection that the
