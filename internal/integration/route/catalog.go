@@ -70,8 +70,9 @@ func (c catalog) Load(ctx context.Context, key delivery.Key) (*delivery.Job, err
 		return nil, err
 	}
 	st := &stage{org: key.Org, id: key.ID, name: r.name, plan: p, refused: c.noteRefusal}
+	owner := c.newRightsCache(r, p)
 	job.Prepare = func(ctx context.Context) (delivery.Stage, error) {
-		rights, err := c.ownerRights(ctx, r, p)
+		rights, err := owner.get(ctx)
 		if err != nil {
 			return nil, err
 		}

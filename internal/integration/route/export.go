@@ -70,10 +70,11 @@ func (s *Service) export(mux *rpc.Mux, job *delivery.Job, r *record, p *plan) {
 		}, nil
 	})
 	noteRefusal.Handle(mux, s.noteRefusal)
+	owner := s.newRightsCache(r, p)
 	var last atomic.Pointer[terms]
 	var numbers atomic.Uint64
 	getTerms.Handle(mux, func(ctx context.Context, known uint64) (*terms, error) {
-		t, err := s.termsOf(ctx, r, p)
+		t, err := s.termsOf(ctx, r, p, owner)
 		if err != nil {
 			return nil, err
 		}
@@ -87,8 +88,8 @@ func (s *Service) export(mux *rpc.Mux, job *delivery.Job, r *record, p *plan) {
 	})
 }
 
-func (s *Service) termsOf(ctx context.Context, r *record, p *plan) (*terms, error) {
-	rights, err := s.ownerRights(ctx, r, p)
+func (s *Service) termsOf(ctx context.Context, r *record, p *plan, owner *rightsCache) (*terms, error) {
+	rights, err := owner.get(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -64,7 +64,7 @@ func TestKafkaSecretsStayWithTheirServer(t *testing.T) {
 // It only checks, and connects to nothing.
 func TestEveryHostIsChecked(t *testing.T) {
 	folder := t.TempDir()
-	s := &Service{Config{Sockets: []string{folder + "/.s.PGSQL.5432"}}}
+	s := &Service{cfg: Config{Sockets: []string{folder + "/.s.PGSQL.5432"}}}
 	for to, want := range map[string]string{
 		"postgres://u:p@localhost:1,localhost/plant": "",
 		"postgres://localhost:1,127.0.0.1/plant":     "routes.allow",

@@ -9,6 +9,7 @@ package route
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -57,11 +58,19 @@ type Config struct {
 }
 
 // A Service has the routes of one store. Its methods may be called from any goroutine.
-type Service struct{ cfg Config }
+type Service struct {
+	cfg     Config
+	audited atomic.Uint64 // counts the audited changes of all organisations
+}
 
 // New returns a Service whose routes c.Runner runs.
 func New(c Config) *Service {
-	s := &Service{c}
+	s := &Service{cfg: c}
+	c.DB.Changes().Listen(func(change store.Change) {
+		if change.Kind == store.Audited {
+			s.audited.Add(1)
+		}
+	})
 	c.Runner.Add(catalog{s})
 	return s
 }
