@@ -14,8 +14,11 @@ const (
 	leastDelay = 20 * time.Millisecond
 	// Two gaps are similar if they differ by at most gapJitter and a quarter of the shorter one.
 	gapJitter = 5 * time.Millisecond
+	// serialGap is the longest gap of a client with one message at a time that counts as waiting, however much it varies.
+	// A delay would slow such a client down by a quarter or more.
+	serialGap = 400 * time.Millisecond
 	// timerMemory is how long a client's period counts as that of a timer, once it has shown that.
-	timerMemory = 30 * time.Second
+	timerMemory = 2 * time.Minute
 )
 
 // The score of a paceDetector. One coincidence does not make a client waiting, and one hiccup does not end that.
@@ -36,11 +39,12 @@ const (
 // A round is the messages from one acknowledgement to the next, and its gap is the time from that acknowledgement
 // to its first message. The messages of a round were not waiting for each other, and share one verdict. A client that
 // waits has about the same gap in each round, however late the acknowledgement was: its round trip and its own
-// work. The gaps of any other client vary, or shrink by as much as the acknowledgement is delayed.
+// work. The gaps of other clients vary, or shrink by as much as the acknowledgement is delayed.
 //
-// So each similar gap raises a score, and each other one lowers it. A new connection counts as waiting, since
+// So each similar gap raises a score, and each other one lowers it. A client whose work between messages varies is known by
+// something else: it never sends while an acknowledgement is due, however long that takes. A new connection counts as waiting, since
 // its device may want to sleep. A lone round between two pauses ends that. While acknowledgements are prompt, a fast
-// timer looks like a client that waits. So now and then one round is paced as a probe.
+// timer looks like a client that waits. So now and then a round is paced as a probe, or four if the gaps vary.
 //
 //	messages at 0, 10, 20 s       paced from the second on
 //	one every 200 ms              paced from 2 s on: the gap after the probe is shorter
@@ -63,6 +67,8 @@ type paceDetector struct {
 	// windowed says that the last paced rounds have filled a window. With prompt acknowledgements,
 	// the rounds of such a client overlap, and their gaps say nothing.
 	windowed bool
+	uneven   bool // its gaps have varied since the last probe
+	overlaps bool // it has sent a message while a paced one had no acknowledgement
 }
 
 // acknowledged notes that an acknowledgement goes to the client. It accepts a nil detector.
@@ -80,6 +86,8 @@ func (p *paceDetector) next(now quota.Moment) bool {
 		p.probeAt, p.probeAfter = now+quota.Moment(firstProbe), firstProbe
 	case p.acked != 0 && now >= p.acked:
 		p.beginRound(now)
+	case p.isPaced():
+		p.overlaps = true
 	}
 	p.last = now
 	p.size++
@@ -118,10 +126,14 @@ func (p *paceDetector) beginRound(now quota.Moment) {
 // isOnTimer reports whether the client has lately shown that this period does not depend on its acknowledgements.
 // The gaps alone would mislead while the server's commits happen to keep step with the timer.
 func (p *paceDetector) isOnTimer(now quota.Moment, gap, period time.Duration) bool {
-	if p.switched && (gap-p.gap).Abs() >= leastDelay/2 && p.keepsPeriod(gap, period) {
+	switch {
+	case now < p.timerUntil && (period-p.timer).Abs() <= gapJitter+p.timer/4:
+	case p.switched && (gap-p.gap).Abs() >= leastDelay/2 && p.keepsPeriod(gap, period):
 		p.timer, p.timerUntil = period, now+quota.Moment(timerMemory)
+	default:
+		p.timerUntil = 0
 	}
-	return now < p.timerUntil && (period-p.timer).Abs() <= gapJitter+p.timer/8
+	return p.timerUntil != 0
 }
 
 // keepsPeriod reports whether the period has changed much less than the gap.
@@ -142,10 +154,15 @@ func (p *paceDetector) judgePaced(gap, period time.Duration) {
 	}
 }
 
-// follows reports whether a round has followed its acknowledgement as the last one did, and not a timer.
+// follows reports whether a round may have waited for its acknowledgement: it has followed that as the last one did, and
+// not a timer. Other short gaps count too, for a client that has never sent without one. That is noted as weak evidence.
 func (p *paceDetector) follows(gap, period time.Duration) bool {
 	similar := (gap - p.gap).Abs() <= gapJitter+min(gap, p.gap)/4
-	return similar && !p.keepsPeriod(gap, period)
+	if similar && !p.keepsPeriod(gap, period) {
+		return true
+	}
+	p.uneven = true
+	return !p.overlaps && gap < serialGap
 }
 
 func (p *paceDetector) count(waits bool) {
@@ -162,7 +179,7 @@ func (p *paceDetector) updateProbe(now quota.Moment, wasPaced bool) {
 	case p.isPaced():
 	case wasPaced:
 		sinceProbe := time.Duration(now - p.probeAt)
-		if passed := p.probeAfter > firstProbe && sinceProbe >= 0 && sinceProbe < firstProbe; passed {
+		if passed := p.probeAfter > firstProbe && sinceProbe >= 0 && sinceProbe < 2*firstProbe; passed {
 			p.score = maxScore
 		} else {
 			p.probeAfter = firstProbe
@@ -170,6 +187,10 @@ func (p *paceDetector) updateProbe(now quota.Moment, wasPaced bool) {
 		p.probeAt = now + quota.Moment(p.probeAfter)
 	case now >= p.probeAt:
 		p.score, p.probeAt = waitingScore-1, now
+		if p.uneven && !p.overlaps {
+			p.score = 0 // a client that reports at random needs several rounds to overlap
+		}
+		p.uneven = false
 		p.probeAfter = min(8*p.probeAfter, lastProbe)
 	}
 }

@@ -18,6 +18,7 @@ type habit struct {
 	spacing time.Duration // within a burst
 	window  int           // unacknowledged messages; 0: any number
 	reacts  time.Duration // from an acknowledgement to the message that has waited for it, give or take a tenth
+	works   time.Duration // the most that a reaction takes longer, evenly distributed
 	stalls  bool          // one reaction in ten takes about 10 ms longer
 }
 
@@ -81,6 +82,7 @@ func (r *paceRun) commit() {
 		c.detector.acknowledged(r.moment())
 		if c.window > 0 {
 			reaction := time.Duration(float64(c.reacts) * (0.9 + r.random.Float64()/5))
+			reaction += time.Duration(r.random.Float64() * float64(c.works))
 			if c.stalls && r.random.IntN(10) == 0 {
 				reaction += time.Duration(r.random.ExpFloat64() * float64(10*time.Millisecond))
 			}
@@ -148,6 +150,7 @@ func TestClientsThatAreNotHeldUpShareCommits(t *testing.T) {
 		"at random":                {5000, habit{every: 10 * time.Second, random: true}},
 		"at random, one at a time": {5000, habit{every: 10 * time.Second, random: true, window: 1, reacts: ms}},
 		"at random, each second":   {500, habit{every: time.Second, random: true}},
+		"three times a second":     {150, habit{every: 300 * ms, jitter: 2 * ms}},
 		"twice a second":           {250, habit{every: 500 * ms}},
 		"ten times a second":       {50, habit{every: 100 * ms}},
 		"the same with jitter":     {50, habit{every: 100 * ms, jitter: 3 * ms}},
@@ -179,6 +182,8 @@ func TestClientsThatWaitAreRarelyPaced(t *testing.T) {
 	for name, h := range map[string]habit{
 		"one at a time":            {every: time.Second, burst: endless, window: 1, reacts: ms},
 		"with work in between":     {every: time.Second, burst: endless, window: 1, reacts: 50 * ms},
+		"with uneven work":         {every: time.Second, burst: endless, window: 1, reacts: ms, works: 60 * ms},
+		"with long, uneven work":   {every: time.Second, burst: endless, window: 1, reacts: 20 * ms, works: 300 * ms},
 		"over a mobile network":    {every: time.Second, burst: endless, window: 1, reacts: 150 * ms},
 		"over a satellite":         {every: time.Second, burst: endless, window: 1, reacts: 650 * ms},
 		"with a window":            {every: time.Second, burst: endless, window: 10, reacts: 2 * ms},
@@ -193,6 +198,9 @@ func TestClientsThatWaitAreRarelyPaced(t *testing.T) {
 			r := newPaceRun(1, h)
 			r.runUntil(2 * time.Minute)
 			rounds := 2 // one for each probe
+			if h.works > 0 || h.stalls {
+				rounds = 8
+			}
 			if h.window > 1 && h.reacts > leastDelay {
 				rounds = 15 // with prompt acknowledgements its rounds overlap, so the probe finds no gap to compare with
 			}
