@@ -99,7 +99,7 @@ func (c *collector) Start(ctx context.Context, control worklink.Peer) (<-chan st
 		if err != nil {
 			return nil, err
 		}
-		c.feed = newFeed(partition.View(c.engine, o.Layout, o.Partition), time.Now, nil)
+		c.feed = newFeed(partition.View(c.engine, o.Layout, o.Partition), time.Now)
 		c.feed.topics.Store(topics)
 	}
 	id := engine.SessionID{Owner: auth.Principal{Org: o.Org, Kind: auth.System, ID: "latest"}, Client: "latest"}

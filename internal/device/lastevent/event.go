@@ -116,9 +116,6 @@ func (s *Service) Events(ctx context.Context, a iam.Actor, org auth.OrgID, typ, 
 		return nil, err
 	}
 	d := records.DeviceName{Type: typ, ID: device}
-	if f := s.feedOf(org); f != nil && f.holds(d) {
-		_ = s.writeFeed(ctx, org, f, readLag) // the stored events are served all the same, and Run reports a failure
-	}
 	err = outage.Wrap(s.DB.View(ctx, func(tx *store.Tx) error {
 		handedOver, err := reach.DeviceSince(ctx, tx, typ, device)
 		if err != nil {

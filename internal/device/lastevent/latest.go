@@ -1,9 +1,8 @@
 // Package lastevent keeps the latest event of each name that a device has sent, for
 // organisations that want it: programs that come later need not wait for the next.
 //
-// It receives events through a session of the engine, like any subscriber, and writes them every 30 seconds,
-// sealed with the organisation's key. A read has them written first, at most once a second. It promises no
-// history, and a crash can lose the last 30 seconds, but nothing that was read. Of a device it keeps MaxEvents names.
+// It receives events through a session of the engine, like any subscriber, and writes them every second,
+// sealed with the organisation's key. It promises no history, and a crash can lose the last second. Of a device it keeps MaxEvents names.
 package lastevent
 
 import (
@@ -41,13 +40,11 @@ const (
 	DefaultDays = 7  // for how long, where nothing else was said
 	MaxDays     = 45 // for how long at most
 
-	maxName    = 200            // bytes of an event's name and format; those of longer ones are not kept
-	maxWaiting = 16 << 20       // bytes of one organisation that wait to be written; more is not kept
-	overhead   = 256            // bytes that an event takes beside its texts, about
-	writeSoon  = maxWaiting / 8 // so many do not wait for writeEvery
-	atOnce     = 500            // devices in one transaction
-	writeEvery = 30 * time.Second
-	readLag    = time.Second // how old an event may be that a read does not show
+	maxName    = 200      // bytes of an event's name and format; those of longer ones are not kept
+	maxWaiting = 16 << 20 // bytes of one organisation that wait to be written; more is not kept
+	overhead   = 256      // bytes that an event takes beside its texts, about
+	atOnce     = 500      // devices in one transaction
+	writeEvery = time.Second
 	sendEvery  = time.Second // from a partition's leader to control
 	tidyEvery  = time.Hour
 )
@@ -72,7 +69,6 @@ type Config struct {
 type Service struct {
 	Config
 	supervisor *consumer.Supervisor
-	filling    background.Signal // a feed has reached writeSoon
 
 	mu    sync.Mutex // guards feeds
 	feeds map[auth.OrgID]*feed
@@ -83,7 +79,7 @@ func New(c Config) *Service {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	s := &Service{Config: c, supervisor: consumer.NewSupervisor(), filling: background.NewSignal(), feeds: map[auth.OrgID]*feed{}}
+	s := &Service{Config: c, supervisor: consumer.NewSupervisor(), feeds: map[auth.OrgID]*feed{}}
 	c.Devices.Watch(restoreWatcher{s})
 	return s
 }
@@ -114,9 +110,7 @@ type feed struct {
 	layout     engine.Layout // that the collectors follow; zero outside a cluster, where one reads all partitions
 	collectors worklink.Slots
 
-	filling background.Signal // is notified when the waiting events reach writeSoon; nil on a leader
-	writing sync.Mutex        // held from take to finish, and guards written
-	written time.Time         // when the last write began
+	writing sync.Mutex // held from take to finish
 
 	mu      sync.Mutex // guards the fields below
 	waiting waiting
@@ -124,8 +118,8 @@ type feed struct {
 	skipped int
 }
 
-func newFeed(e engine.Engine, now func() time.Time, filling background.Signal) *feed {
-	f := &feed{now: now, filling: filling}
+func newFeed(e engine.Engine, now func() time.Time) *feed {
+	f := &feed{now: now}
 	f.consumer = consumer.New(consumer.Config{Engine: e, Deliver: f.deliver})
 	return f
 }
@@ -176,7 +170,7 @@ func (s *Service) Run(ctx context.Context) {
 		}
 	})
 	background.Run(ctx, s.Log,
-		background.Job{Do: s.Write, Next: background.Aligned(writeEvery), Wake: s.filling, Retry: background.RetryAfter(time.Second),
+		background.Job{Do: s.Write, Next: background.Aligned(writeEvery),
 			Failure: "could not write the latest events; retrying"},
 		background.Job{Do: s.tidy, Every: tidyEvery, Failure: "could not delete old events; retrying"})
 }
@@ -222,7 +216,7 @@ func (s *Service) followOrg(ctx context.Context, org auth.OrgID, topics *mapping
 	s.mu.Lock()
 	f := s.feeds[org]
 	if f == nil {
-		f = newFeed(s.Engine, s.Now, s.filling)
+		f = newFeed(s.Engine, s.Now)
 		s.feeds[org] = f
 	}
 	s.mu.Unlock()
@@ -293,7 +287,7 @@ func (s *Service) Write(ctx context.Context) error {
 	feeds := s.allFeeds()
 	results := make(chan error, len(feeds))
 	for org, f := range feeds {
-		go func() { results <- s.writeFeed(store.ForOrg(ctx, string(org)), org, f, 0) }()
+		go func() { results <- s.writeFeed(store.ForOrg(ctx, string(org)), org, f) }()
 	}
 	var failed []error
 	for range feeds {
@@ -303,14 +297,9 @@ func (s *Service) Write(ctx context.Context) error {
 }
 
 // writeFeed writes the events of one organisation, some at a time. What cannot be written goes on waiting.
-// It does nothing if the last write began less than pause ago.
-func (s *Service) writeFeed(ctx context.Context, org auth.OrgID, f *feed, pause time.Duration) error {
+func (s *Service) writeFeed(ctx context.Context, org auth.OrgID, f *feed) error {
 	f.writing.Lock()
 	defer f.writing.Unlock()
-	if s.Now().Sub(f.written).Abs() < pause {
-		return nil
-	}
-	f.written = s.Now()
 	all, skipped := f.take()
 	// In the order of the primary key, each transaction touches few of its pages.
 	left := slices.SortedFunc(maps.Keys(all), func(a, b records.DeviceName) int {

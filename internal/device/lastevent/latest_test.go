@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -179,7 +178,7 @@ func TestNames(t *testing.T) {
 	if got := w.events(t, ours); got != "a=1 " {
 		t.Errorf("events: %.100s", got)
 	}
-	f := newFeed(nil, time.Now, background.NewSignal())
+	f := newFeed(nil, time.Now)
 	f.topics.Store(mapping.Watson)
 	for i := range 200_000 {
 		n, err := topic.ParseName(fmt.Sprintf("iot-2/type/t/id/%d/evt/%d/fmt/json", i/10, i))
@@ -190,8 +189,8 @@ func TestNames(t *testing.T) {
 	for _, events := range f.waiting.events {
 		waiting += len(events)
 	}
-	if waiting*overhead > maxWaiting || f.skipped == 0 || len(f.filling) == 0 {
-		t.Errorf("%d events without a payload wait, %d are skipped, and the writer was woken %d times", waiting, f.skipped, len(f.filling))
+	if waiting*overhead > maxWaiting || f.skipped == 0 {
+		t.Errorf("%d events without a payload wait, and %d are skipped", waiting, f.skipped)
 	}
 	size := f.waiting.size
 	all, _ := f.take()

@@ -62,12 +62,8 @@ func (f *feed) keep(d records.DeviceName, e arrived) {
 	e.payload = append([]byte{}, e.payload...)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	before := f.waiting.size
 	if !f.waiting.set(d, merge([]arrived{e}, f.waiting.events[d])) {
 		f.skipped++
-	}
-	if before < writeSoon && f.waiting.size >= writeSoon {
-		f.filling.Notify()
 	}
 }
 
@@ -98,13 +94,6 @@ func (f *feed) discard() {
 	defer f.writing.Unlock()
 	f.take()
 	f.finish(nil)
-}
-
-// holds reports whether a device has events that the database may lack.
-func (f *feed) holds(d records.DeviceName) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return len(f.waiting.events[d])+len(f.taken[d]) > 0
 }
 
 // arrivedSince returns the events that are not from before a time, in Unix milliseconds.

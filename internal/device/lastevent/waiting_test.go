@@ -2,7 +2,6 @@ package lastevent
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync/atomic"
 	"testing"
@@ -34,44 +33,6 @@ func startKeeping(t *testing.T) *world {
 	}
 	must(t, w.follow(t.Context()))
 	return w
-}
-
-// afterCrash returns the events of a Service that has only the database.
-func (w *world) afterCrash(t *testing.T) string {
-	t.Helper()
-	return (&world{Service: New(w.Config)}).events(t, ours)
-}
-
-func TestReadHasWaitingEventsWritten(t *testing.T) {
-	t.Parallel()
-	w := startKeeping(t)
-	commits := 0
-	w.DB = observedDB{w.DB, func() { commits++ }}
-	expect := func(when, want string, wantCommits int) {
-		t.Helper()
-		got, stored := w.events(t, ours), w.afterCrash(t)
-		if got != want || stored != want || commits != wantCommits {
-			t.Errorf("%s: %q is read, and %q stored in %d commits", when, got, stored, commits)
-		}
-	}
-	for _, name := range []string{"a", "b", "c", "d", "e", "f"} {
-		w.send(t, ours, name, "1")
-	}
-	if got := w.events(t, theirs) + w.afterCrash(t); got != "" || commits > 0 {
-		t.Errorf("before it is read: %q in %d commits", got, commits)
-	}
-	expect("at first", "b=1 c=1 d=1 e=1 f=1 ", 1)
-	w.now = w.now.Add(time.Minute)
-	expect("without new events", "b=1 c=1 d=1 e=1 f=1 ", 1)
-
-	w.send(t, ours, "b", "2")
-	w.broken = errors.New("the disk is full")
-	expect("on a full disk", "b=1 c=1 d=1 e=1 f=1 ", 2)
-	w.broken = nil
-	w.now = w.now.Add(readLag - time.Millisecond)
-	expect("soon after a write", "b=1 c=1 d=1 e=1 f=1 ", 2)
-	w.send(t, ours, "g", "2")
-	expect("a second later", "b=2 d=1 e=1 f=1 g=2 ", 3)
 }
 
 func TestWaitingEventsEndLikeStoredOnes(t *testing.T) {
@@ -114,7 +75,7 @@ func TestOrganisationsShareACommit(t *testing.T) {
 		w.send(t, theirs, "a", fmt.Sprint(i))
 	}
 	synctest.Test(t, func(t *testing.T) { must(t, w.Write(t.Context())) })
-	if got := w.afterCrash(t); commits.Load() != 1 || got != "a=999 " {
+	if got := w.events(t, ours); commits.Load() != 1 || got != "a=999 " {
 		t.Errorf("%d commits have stored %s", commits.Load(), got)
 	}
 }
