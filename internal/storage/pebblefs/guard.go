@@ -77,6 +77,9 @@ func (g *Guard) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if err == nil && strings.HasSuffix(name, ".sst") {
 		return newTableFile(f, g.TableRoom), nil
 	}
+	if err == nil && strings.HasSuffix(name, ".log") {
+		f = &newLog{File: f}
+	}
 	return g.file(f, name, g.critical(name), "create", err)
 }
 

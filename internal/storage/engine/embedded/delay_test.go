@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
 )
@@ -172,4 +173,25 @@ func TestPowerCutKeepsAcknowledgedPacedMessages(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRetainedQoS0IsSyncedSoon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := vfs.NewCrashableMem()
+		e, m := openRecorded(t, fs), msg(t, "state", "on", 0)
+		m.Retain = true
+		e.Publish(t.Context(), m, nil)
+		e.wantAcked(2*time.Second, 0)
+		all, _ := topic.ParseFilter("#")
+		kept := 0
+		for _, err := range openRecorded(t, fs.CrashClone(vfs.CrashCloneCfg{})).Retained(t.Context(), "a", all) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			kept++
+		}
+		if kept != 1 {
+			t.Errorf("after a power cut, %d messages are retained", kept)
+		}
+	})
 }

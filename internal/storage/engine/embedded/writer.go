@@ -28,7 +28,8 @@ func newWriter(e *Engine) *writer {
 // which may give up waiting.
 type writes struct {
 	*pebble.Batch
-	sync bool
+	sync    bool
+	retains bool // it changes retained messages
 }
 
 func (w *writer) start() { go w.main() }
@@ -46,14 +47,33 @@ func (w *writer) stop() {
 // hold it for ever.
 func (w *writer) abandon() { w.abandoned.Do(func() { close(w.left) }) }
 
+// syncRetainedAfter bounds how long a retained message with QoS 0 stays in the store's memory. Nobody waits for its sync.
+const syncRetainedAfter = time.Second
+
 func (w *writer) main() {
 	defer close(w.done)
-	for b := range w.batches {
-		err := w.commit(b)
+	var unsynced <-chan time.Time // nil: all retained messages are synced
+	for {
 		select {
-		case w.results <- err:
-		case <-w.left:
-			return
+		case <-unsynced:
+			unsynced = nil
+			if w.e.health.failure() == nil {
+				_ = w.commit(writes{Batch: w.e.db.NewBatch(), sync: true}) // an error fails the engine
+			}
+		case b, open := <-w.batches:
+			if !open {
+				return
+			}
+			if b.sync || w.e.replica != nil {
+				unsynced = nil
+			} else if b.retains && unsynced == nil {
+				unsynced = time.After(syncRetainedAfter)
+			}
+			select {
+			case w.results <- w.commit(b):
+			case <-w.left:
+				return
+			}
 		}
 	}
 }
