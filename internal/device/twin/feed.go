@@ -5,6 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -20,6 +22,8 @@ const (
 	atOnce     = 100     // events in one transaction; on a leader, devices
 	retryAfter = time.Second
 	pause      = 20 * time.Millisecond // after a lot that was not full
+	// stepsPerSecond bounds the commits of a feed that keeps up, by a longer pause.
+	stepsPerSecond = 11
 )
 
 // An arrived is an event that is to be worked off.
@@ -43,6 +47,7 @@ type feed struct {
 	// These change only while the consumer is stopped.
 	models map[string]*model
 	topics *mapping.Table
+	steps  *rate.Limiter
 }
 
 // parse returns the event that a message is.
@@ -64,6 +69,7 @@ func (f *feed) Handle(mux *worklink.Mux) { useModels.Handle(mux, f.use) }
 // Start implements worklink.Worker. It takes the session, whose events wait until the feed gets its models.
 func (f *feed) Start(ctx context.Context, control worklink.Peer) (lost <-chan struct{}, err error) {
 	f.control, f.models = control, nil
+	f.steps = rate.NewLimiter(stepsPerSecond, stepsPerSecond)
 	for _, restart := range []bool{false, true} {
 		f.cursor, err = getCursor.Call(ctx, control, restart)
 		if err != nil {
@@ -140,7 +146,7 @@ func (f *feed) step(ctx context.Context) (more bool, err error) {
 	}
 	more, err = f.consumer.Consume(ctx, f.handle)
 	if err == nil && !more {
-		wait := pause
+		wait := max(pause, f.steps.Reserve().Delay())
 		if f.control.Remote() {
 			wait = leaderPause
 		}
