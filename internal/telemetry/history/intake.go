@@ -64,12 +64,22 @@ type intake struct {
 
 // An intakeHost connects an intake with its organisation's recorder, in the same process or over a link.
 type intakeHost interface {
+	batchStore
+
 	// wanted reports whether the organisation still exists and needs the session.
 	wanted(context.Context) (bool, error)
 	position(context.Context) (uint64, error)
 	resetPosition(context.Context) error
 	// fill passes events to intake.add until the batch is full, and keeps the lineages and meanings current.
 	fill(context.Context, *batch, *consumer.Batch) error
+	// endStep takes the findings, and the readings that the step has stored. It reports whether nothing is left to tell.
+	endStep(ctx context.Context, stored []tsdb.Reading, last bool) (told bool)
+	reportGap(context.Context, consumer.Gap) error
+	layoutChanged()
+}
+
+// A batchStore is the part of an intakeHost that takes the readings of a batch.
+type batchStore interface {
 	// judge computes the formulas of a batch, shows it to the alarms and, unless that fails, calls keep and tells the dashboards.
 	judge(_ context.Context, _ *batch, keep func() error) (called bool, err error)
 	// append commits a batch that was judged. Any goroutine may call it. The readings may be stored despite an error.
@@ -78,10 +88,6 @@ type intakeHost interface {
 	bufferRoom(context.Context) (bufferRoom, bool)
 	// reportUnstored tells the alarms that buffered readings will come again.
 	reportUnstored(error)
-	// endStep takes the findings, and the readings that the step has stored. It reports whether nothing is left to tell.
-	endStep(ctx context.Context, stored []tsdb.Reading, last bool) (told bool)
-	reportGap(context.Context, consumer.Gap) error
-	layoutChanged()
 }
 
 // findings are what an intake has yet to pass to the recorder.

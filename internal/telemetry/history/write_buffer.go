@@ -32,7 +32,7 @@ const (
 // For example, events 7 and 8 are buffered, a query flushes them, and 9 is buffered. After a power cut
 // the queue has all three and the position is 8, so only 9 is recorded again.
 type writeBuffer struct {
-	host intakeHost
+	host batchStore
 	org  auth.OrgID
 	wake func() // the intake
 
@@ -78,7 +78,7 @@ func (r *bufferRoom) take(b *batch) bool {
 	return min(r.Readings, r.Events, r.Bytes) >= 0
 }
 
-func newWriteBuffer(host intakeHost, org auth.OrgID, wake func()) *writeBuffer {
+func newWriteBuffer(host batchStore, org auth.OrgID, wake func()) *writeBuffer {
 	return &writeBuffer{host: host, org: org, wake: wake, direct: rate.NewLimiter(rate.Every(directEvery), directBurst)}
 }
 
