@@ -79,7 +79,7 @@ func TestAlarmPages(t *testing.T) {
 
 	// A browser sends no session cookie along a link from a chat or web mail.
 	f.do(t, "POST", "/sign-out").is(t, http.StatusSeeOther)
-	f.do(t, "GET", page).is(t, http.StatusOK).says(t, "One moment")
+	f.do(t, "GET", page, "Sec-Fetch-Site", "cross-site").says(t, "One moment")
 }
 
 func TestChatWebhookForm(t *testing.T) {

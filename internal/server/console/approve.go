@@ -1,11 +1,9 @@
 package console
 
 import (
-	"encoding/base64"
 	"net/http"
 	"net/url"
 	"strings"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -17,50 +15,7 @@ import (
 const (
 	authorizePath = "/authorize"
 	devicePath    = "/device"
-	nextCookie    = "__Host-keepmq-next"
-	nextLife      = 10 * time.Minute
-	maxNext       = 3000 // bytes
 )
-
-// asked makes a handler of a page to which others send people. The browser does not
-// send the session's cookie on a way that another site began, so whoever seems not to
-// be signed in goes on by way of the first page: that asks again, and has them sign in.
-func (s *server) asked(f handler) http.Handler {
-	known := s.person(f)
-	return s.page(func(w http.ResponseWriter, r *http.Request) error {
-		if _, err := s.session(r); err == nil || errs.CodeOf(err) != errs.Unauthenticated {
-			known.ServeHTTP(w, r)
-			return nil
-		}
-		next := r.URL.RequestURI()
-		if len(next) > maxNext {
-			return errs.E(errs.Invalid, "This address is too long.")
-		}
-		http.SetCookie(w, &http.Cookie{Name: nextCookie, Value: base64.RawURLEncoding.EncodeToString([]byte(next)), Path: "/", MaxAge: int(nextLife / time.Second),
-			Secure: true, HttpOnly: true, SameSite: http.SameSiteLaxMode})
-		return s.lead(w, r, leadPage{Title: "One moment", To: "/"})
-	})
-}
-
-// goOn sends somebody who has signed in to where they were sent before, and reports
-// whether there is such a place.
-func (s *server) goOn(w http.ResponseWriter, r *http.Request) bool {
-	c, err := r.Cookie(nextCookie)
-	if err != nil || r.URL.RawQuery != "" {
-		return false
-	}
-	http.SetCookie(w, &http.Cookie{Name: nextCookie, Path: "/", MaxAge: -1, Secure: true, HttpOnly: true, SameSite: http.SameSiteLaxMode})
-	next, err := base64.RawURLEncoding.DecodeString(c.Value)
-	if err != nil {
-		return false
-	}
-	u, err := url.ParseRequestURI(string(next))
-	if err != nil || u.IsAbs() || u.Host != "" || u.Path != authorizePath && u.Path != devicePath && !strings.HasPrefix(u.Path, alarmPages) {
-		return false
-	}
-	http.Redirect(w, r, (&url.URL{Path: u.Path, RawQuery: u.RawQuery}).String(), http.StatusSeeOther)
-	return true
-}
 
 // A leadPage leads on by itself: a form must not lead to another site, and a page may.
 type leadPage struct{ Title, Text, To string }

@@ -93,16 +93,14 @@ func TestAuthorizePage(t *testing.T) {
 // Whoever is sent here and not signed in does so, and goes on; nobody is led away.
 func TestSentToAPage(t *testing.T) {
 	f := start(t)
-	if to := f.do(t, "GET", "/device?code=BCDF-GHJK").is(t, 200).sentTo(t); to.String() != "/" {
-		t.Errorf("leads to %v", to)
-	}
+	f.do(t, "GET", "/device?code=BCDF-GHJK").is(t, http.StatusUnauthorized).says(t, "Sign in")
 	f.do(t, "GET", "/").is(t, http.StatusSeeOther) // to where people sign in
 	f.signIn(t)
 	if to := f.do(t, "GET", "/").is(t, http.StatusSeeOther).header.Get("Location"); to != "/device?code=BCDF-GHJK" {
 		t.Errorf("goes on to %s", to)
 	}
 	f.do(t, "GET", "/").is(t, 200) // once
-	for _, next := range []string{"https://evil.example/device", "//evil.example/device", "/\\evil.example/device", "/account", "/device/../account", "device", "", "\x00"} {
+	for _, next := range []string{"https://evil.example/device", "//evil.example/device", "/\\evil.example/device", "/api/v1/me", "/device/../account", "device", "", "\x00"} {
 		a := f.do(t, "GET", "/", "Cookie", "__Host-keepmq="+f.token+"; __Host-keepmq-next="+base64.RawURLEncoding.EncodeToString([]byte(next)))
 		if a.status != 200 {
 			t.Errorf("%q: %d to %s", next, a.status, a.header.Get("Location"))

@@ -123,6 +123,7 @@ type server struct {
 	seal     Sealer
 	finished ended // attempts to sign in
 	stop     <-chan struct{}
+	mux      *http.ServeMux
 	pages    pages
 	assets   map[string]asset
 	manual   *manual.Manual

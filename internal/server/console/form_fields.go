@@ -11,12 +11,12 @@ import (
 	"github.com/keepmq/keepmq/internal/base/duration"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/server/console/formerror"
+	"github.com/keepmq/keepmq/internal/server/console/pageform"
 )
 
 // kindChecks has the values of input.Type that are texts for the browser, each with what reads it. A
-// refused form is checked by all of them, so that a person sees every mistake at once: see package formerror.
-var kindChecks = formerror.Checks{
+// refused form is checked by all of them, so that a person sees every mistake at once: see package pageform.
+var kindChecks = pageform.Checks{
 	"number":   onlyError(typedNumber),
 	"whole":    onlyError(typedInt),
 	"duration": onlyError(typedDuration),

@@ -22,7 +22,8 @@ const maxOrgs = 100 // in the list to choose from
 // "title" and "main", and "head" if it needs files of its own.
 type frame struct {
 	Person   string // the name of who is signed in
-	Operator bool   // they administer the server
+	PersonID string
+	Operator bool // they administer the server
 	Org      records.Org
 	Orgs     []records.Org     // to choose from
 	More     bool              // there are more organisations than Orgs has
@@ -71,7 +72,7 @@ func (s *server) frame(r *http.Request, actor iam.Actor) (frame, error) {
 	if err != nil {
 		return frame{}, err
 	}
-	f := frame{Person: me.Name, Operator: actor.Admin, Orgs: orgs, More: more != "", Here: r.URL.Path}
+	f := frame{Person: me.Name, PersonID: me.ID, Operator: actor.Admin, Orgs: orgs, More: more != "", Here: r.URL.Path}
 	if f.ServerNotices, err = s.Incidents.Notices(ctx, actor); err != nil {
 		return frame{}, err
 	}

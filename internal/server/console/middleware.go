@@ -10,6 +10,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/inflight"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 )
 
@@ -69,25 +70,37 @@ func (s *server) page(f func(http.ResponseWriter, *http.Request) error) http.Han
 }
 
 // person makes a handler of a function for somebody who is signed in. Whoever
-// is not is shown how to.
-func (s *server) person(f handler) http.Handler {
+// is not is asked to, and then comes back.
+func (s *server) person(f handler) http.Handler { return s.signedIn(f, false) }
+
+// fileFor is person for a download.
+func (s *server) fileFor(f handler) http.Handler { return s.signedIn(f, true) }
+
+func (s *server) signedIn(f handler, download bool) http.Handler {
 	return s.page(func(w http.ResponseWriter, r *http.Request) error {
 		actor, err := s.session(r)
-		if errs.CodeOf(err) == errs.Unauthenticated && err != nil && r.URL.Path == "/" {
-			return redirect(w, r, "/sign-in")
+		if err != nil && errs.CodeOf(err) == errs.Unauthenticated {
+			return s.askToSignIn(w, r, download)
 		}
-		if err != nil {
+		if err != nil || s.resume(w, r) {
 			return err
 		}
-		err = s.admit(r, actor)
-		if err == nil {
-			err = f(w, r, actor)
-		}
+		err = s.serve(w, r, actor, f)
 		if err != nil && errs.CodeOf(err) == errs.Denied {
 			s.registry.Refusals.NoteRefusal(refusals.NotedRefusal{Class: refusals.RefusedPermission, Who: actor.Principal.String(), Address: actor.Address})
 		}
 		return err
 	})
+}
+
+func (s *server) serve(w http.ResponseWriter, r *http.Request, actor iam.Actor, f handler) error {
+	if err := s.admit(r, actor); err != nil {
+		return err
+	}
+	if merged, err := s.mergeEdits(w, r, actor); err != nil || !merged {
+		return err
+	}
+	return f(w, r, actor)
 }
 
 // refuse shows why a page is not shown. It logs the route and not the path,

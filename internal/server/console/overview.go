@@ -48,9 +48,6 @@ func (p overviewPage) Partial() bool { return p.Summary.Counts.Total > len(p.Car
 
 // overview shows how the devices of an organisation are doing.
 func (s *server) overview(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	if s.goOn(w, r) {
-		return nil
-	}
 	ctx := r.Context()
 	f, err := s.frame(r, actor)
 	if err != nil {

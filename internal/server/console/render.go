@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"sync"
 
-	"github.com/keepmq/keepmq/internal/server/console/formerror"
+	"github.com/keepmq/keepmq/internal/server/console/pageform"
 )
 
 //go:embed templates/*.html templates/parts/*.html assets/* icons/*
@@ -74,14 +74,22 @@ func (s *server) render(w http.ResponseWriter, r *http.Request, status int, name
 		http.Error(w, "The server could not make this page; its log says why.", http.StatusInternalServerError)
 		return nil
 	}
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	w.WriteHeader(status)
 	body := b.Bytes()
 	if status >= http.StatusBadRequest && len(r.PostForm) > 0 {
-		body = formerror.Explain(body, r.URL.Path, r.PostForm, kindChecks)
+		body = pageform.Explain(body, r.URL.Path, r.PostForm, kindChecks)
 	}
-	_, _ = w.Write(body)
+	writePage(w, status, s.stampForms(r, body))
 	return nil
 }
 
-func sentence(message string) string { return formerror.Sentence(message) }
+// writePage sends a page. A refusal is marked for assets/drafts.js, which must keep what was typed.
+func writePage(w http.ResponseWriter, status int, page []byte) {
+	if status >= http.StatusBadRequest {
+		page = bytes.Replace(page, []byte(`<main id="main"`), []byte(`<main id="main" data-refused`), 1)
+	}
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.WriteHeader(status)
+	_, _ = w.Write(page)
+}
+
+func sentence(message string) string { return pageform.Sentence(message) }

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 
@@ -11,9 +12,15 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// signInHelp tells how to get a link.
+// signInHelp shows the ways to sign in. With an address in next, somebody who is signed in already goes on to that.
 func (s *server) signInHelp(w http.ResponseWriter, r *http.Request) error {
-	return s.showSignIn(w, r, http.StatusOK, signInPage{})
+	next := s.ownAddress(r.URL.Query().Get("next"))
+	if next != "" {
+		if _, err := s.session(r); err == nil {
+			return redirect(w, r, next)
+		}
+	}
+	return s.showSignIn(w, r, http.StatusOK, signInPage{Next: next})
 }
 
 // A signInPage asks for the button, or says why the link does not work.
@@ -25,6 +32,7 @@ type signInPage struct {
 	Email  string // as it was typed
 	Code   bool   // the password is right, and a code is needed
 	Mailed bool   // … the one that was sent by e-mail
+	Next   string // the address at which the person is to arrive; "": the overview
 
 	ProviderOrg auth.OrgID // the password is right, but only this organisation's provider signs the person in
 }
@@ -33,6 +41,10 @@ func (s *server) showSignIn(w http.ResponseWriter, r *http.Request, status int, 
 	p.Look, _ = s.lookOf(r.Context(), s.referencedOrg(r)) // KeepMQ's own will do
 	if r.URL.Query().Has("for") {
 		p.Look.remember(w)
+	}
+	p.Next = cmp.Or(p.Next, s.ownAddress(r.PostForm.Get("next")))
+	if p.Next != "" && p.Next != "/" && isNavigation(r) {
+		setNextCookie(w, p.Next, nextLife)
 	}
 	return s.render(w, r, status, "signin.html", p)
 }
@@ -96,7 +108,7 @@ func (s *server) logIn(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	setCookie(w, token)
-	return redirect(w, r, "/")
+	return redirect(w, r, cmp.Or(s.ownAddress(r.PostFormValue("next")), "/"))
 }
 
 // signOut ends the session at the server too, not only in this browser.

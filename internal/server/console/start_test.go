@@ -248,7 +248,9 @@ func (f *fixture) signIn(t testing.TB) {
 	u, err := url.Parse(f.url)
 	must(t, err)
 	for _, c := range f.client.Jar.Cookies(u) {
-		f.token = c.Value
+		if c.Name == "__Host-keepmq" {
+			f.token = c.Value
+		}
 	}
 	f.admin = iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: f.first.Administrator.ID}, Admin: true}
 }

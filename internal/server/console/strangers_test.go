@@ -15,7 +15,7 @@ import (
 )
 
 // A route needs somebody who is signed in; routes.go says so.
-var personRoute = regexp.MustCompile(`mux\.Handle\("(GET|POST) ?"?\+?([^",]+)"?, s\.person\(`)
+var personRoute = regexp.MustCompile(`mux\.Handle\("(GET|POST) ?"?\+?([^",]+)"?, s\.(?:person|fileFor)\(`)
 
 // personRoutes returns every route that needs somebody who is signed in.
 func personRoutes(t *testing.T) (all [][2]string) {
@@ -26,7 +26,7 @@ func personRoutes(t *testing.T) (all [][2]string) {
 	for _, m := range personRoute.FindAllStringSubmatch(string(b), -1) {
 		all = append(all, [2]string{m[1], named.Replace(m[2])})
 	}
-	if want := strings.Count(string(b), "s.person("); len(all) != want || want < 10 {
+	if want := strings.Count(string(b), "s.person(") + strings.Count(string(b), "s.fileFor("); len(all) != want || want < 10 {
 		t.Fatalf("found %d of %d routes", len(all), want)
 	}
 	return all

@@ -8,7 +8,8 @@ const harmless = ["", "<svg/>"]; // with which Leaflet empties elements, and ask
 window.trustedTypes?.createPolicy("default", { createHTML: (text) => (text === answer || harmless.includes(text) ? text : null) });
 document.addEventListener("htmx:beforeSwap", (e) => {
   answer = e.detail.serverResponse;
-  if (e.detail.isError) location.assign(e.detail.xhr.responseURL); // it says why
+  if (e.detail.xhr.status === 401) location.assign(location.pathname + location.search); // it asks to sign in, and then comes back
+  else if (e.detail.isError) location.assign(e.detail.xhr.responseURL); // it says why
 });
 document.addEventListener("htmx:afterSwap", () => { answer = null; });
 
@@ -152,6 +153,7 @@ document.addEventListener("submit", async (e) => {
     for (const field of main.querySelectorAll('[data-keep-secrets] :is([type="password"], [data-secret])')) field.value = body.get(field.name);
     document.querySelector("main").replaceWith(main);
     htmx.process(main);
+    document.dispatchEvent(new Event("form-answered"));
     const news = main.querySelector('[aria-invalid="true"]') ?? main.querySelector('[role="alert"], .done, [data-keep-secrets] ~ [role="status"]') ?? main;
     if (news.tabIndex < 0) news.tabIndex = -1; // that lets it take the focus
     news.focus();

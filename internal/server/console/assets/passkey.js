@@ -38,7 +38,7 @@ const take = {
   },
   async end(answer) {
     await ask("/sign-in/passkey/take", answer);
-    location.assign("/");
+    location.assign(document.querySelector('[name="next"]')?.value ?? "/");
   },
 };
 

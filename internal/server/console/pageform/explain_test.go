@@ -1,4 +1,4 @@
-package formerror
+package pageform
 
 import (
 	"html"

@@ -1,4 +1,4 @@
-package formerror
+package pageform
 
 import (
 	"bytes"
@@ -221,15 +221,28 @@ func (form *pageForm) refill(values url.Values) {
 	}
 }
 
-func (f *formField) choose(values ...string) {
+// An option is one choice of a list.
+type option struct {
+	*token
+	value, words string
+}
+
+func (f *formField) options() (all []option) {
 	for i, t := range f.content {
 		if !t.starts("option") {
 			continue
 		}
-		value := t.get("value")
+		o := option{token: t, value: t.get("value"), words: f.content.element(i).firstText()}
 		if !t.has("value") {
-			value = f.content.element(i).firstText()
+			o.value = o.words
 		}
-		t.toggle("selected", slices.Contains(values, value))
+		all = append(all, o)
+	}
+	return all
+}
+
+func (f *formField) choose(values ...string) {
+	for _, o := range f.options() {
+		o.toggle("selected", slices.Contains(values, o.value))
 	}
 }

@@ -1,11 +1,14 @@
-// Package formerror shows every refused form of the console in one way. A handler renders its page with the reason in a
+// Package pageform gives all forms of the console the same behaviour, by working on the pages that are rendered.
+// Stamp and Merge keep a form that stays open from undoing what somebody else has changed: see merge.go.
+//
+// Explain shows every refused form in one way. A handler renders its page with the reason in a
 // <p role="alert">. Explain then finds the form that was sent, puts its input back, and shows each mistake at its field.
 //
 // That rests on two conventions of all our services: an error begins with the name of its field, and iam.Mistakes joins
 // several with semicolons. So "group id must be 1 to 36 letters; name is too long" marks the fields id and name, and
 // calls each by its label. Where a service has another word for a field, the field says so in data-called. What names no field
 // stays in the warning, which lists all mistakes.
-package formerror
+package pageform
 
 import (
 	"fmt"

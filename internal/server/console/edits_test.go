@@ -1,0 +1,205 @@
+package console_test
+
+import (
+	"maps"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/net/html"
+
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+)
+
+// An openForm is a form of a page, with what a browser would send if nobody touched it.
+type openForm struct {
+	action string
+	values url.Values
+}
+
+func addUntouched(values url.Values, n *html.Node) {
+	name, named := attribute(n, "name")
+	value, hasValue := attribute(n, "value")
+	kind, _ := attribute(n, "type")
+	_, checked := attribute(n, "checked")
+	_, disabled := attribute(n, "disabled")
+	switch {
+	case !named || disabled || kind == "file":
+	case kind == "checkbox" || kind == "radio":
+		if !hasValue {
+			value = "on"
+		}
+		if checked {
+			values.Add(name, value)
+		}
+	case n.Data == "input":
+		values.Add(name, value)
+	case n.Data == "textarea" && n.FirstChild != nil:
+		values.Add(name, n.FirstChild.Data)
+	case n.Data == "textarea":
+		values.Add(name, "")
+	case n.Data == "select":
+		first := true
+		for option := range n.Descendants() {
+			if _, selected := attribute(option, "selected"); option.Data == "option" && (first || selected) {
+				value, first = optionValue(option), false
+			}
+		}
+		values.Add(name, value)
+	}
+}
+
+func optionValue(option *html.Node) string {
+	if value, has := attribute(option, "value"); has {
+		return value
+	}
+	return option.FirstChild.Data
+}
+
+// editForms returns the forms of a page that edit something.
+func (a answer) editForms(t *testing.T) (all []openForm) {
+	t.Helper()
+	page, err := html.Parse(strings.NewReader(a.body))
+	must(t, err)
+	for n := range page.Descendants() {
+		if _, edits := attribute(n, "data-edits"); !edits {
+			continue
+		}
+		form := openForm{values: url.Values{}}
+		form.action, _ = attribute(n, "action")
+		for field := range n.Descendants() {
+			addUntouched(form.values, field)
+		}
+		all = append(all, form)
+	}
+	return all
+}
+
+// open returns the form with a field.
+func (f *fixture) open(t *testing.T, page, field string) openForm {
+	t.Helper()
+	return f.do(t, "GET", page).is(t, http.StatusOK).formWith(t, field)
+}
+
+func (a answer) formWith(t *testing.T, field string) openForm {
+	t.Helper()
+	forms := a.editForms(t)
+	i := slices.IndexFunc(forms, func(form openForm) bool { return form.values.Has(field) })
+	if i < 0 {
+		t.Fatalf("no form edits %s: %s", field, a.body)
+	}
+	return forms[i]
+}
+
+// save types into a form, as pairs of names and values, and sends it.
+func (f *fixture) save(t *testing.T, form openForm, typed ...string) answer {
+	t.Helper()
+	values := maps.Clone(form.values)
+	for pair := range slices.Chunk(typed, 2) {
+		values.Set(pair[0], pair[1])
+	}
+	return f.post(t, form.action, values)
+}
+
+func TestOpenRuleKeepsAColleaguesChange(t *testing.T) {
+	t.Parallel()
+	f := start(t)
+	f.signIn(t)
+	f.withReading(t)
+	org := string(f.first.Org.ID)
+	f.post(t, "/alarms", url.Values{"org": {org}, "do": {"create"}, "name": {"Warm"}, "channel": {"celsius"}, "above": {"18"}}).is(t, http.StatusSeeOther)
+	page := "/alarm-rule?name=Warm&org=" + org
+	old := f.open(t, page+"&done=saved", "above")
+	f.save(t, f.open(t, page, "above"), "above", "14").is(t, http.StatusSeeOther)
+
+	// A mistake shows the form again. That must not make the old limit the person's own.
+	refused := f.save(t, old, "delay", "soon").is(t, http.StatusUnprocessableEntity).formWith(t, "above")
+	f.save(t, f.open(t, page, "above"), "above", "13").is(t, http.StatusSeeOther)
+	f.save(t, refused, "delay", "3 min").is(t, http.StatusSeeOther)
+	if now := f.open(t, page, "above").values; now.Get("above") != "13" || now.Get("delay") == "" {
+		t.Errorf("the rule is now %v", now)
+	}
+
+	conflict := f.save(t, old, "above", "20").is(t, http.StatusConflict).says(t, "You, in another window").says(t, "It is now: 13").omits(t, "Saved.")
+	checkPage(t, "the conflict", conflict.body)
+	f.save(t, conflict.formWith(t, "above")).is(t, http.StatusSeeOther)
+	if now := f.open(t, page, "above").values; now.Get("above") != "20" || now.Get("delay") == "" {
+		t.Errorf("after saving again, the rule is %v", now)
+	}
+}
+
+func TestConflictNamesTheColleague(t *testing.T) {
+	t.Parallel()
+	f := start(t)
+	f.signIn(t)
+	ctx, org := t.Context(), f.first.Org.ID
+	_, err := f.registry.Devices.CreateGroup(ctx, f.admin, records.Group{Org: org, ID: "hall"})
+	must(t, err)
+	old := f.open(t, "/groups/one?group=hall&org="+string(org), "name")
+	colleague := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: f.joined(t, "Bea Brandt", rbac.Manager)}}
+	_, err = f.registry.Devices.DescribeGroup(ctx, colleague, records.Group{Org: org, ID: "hall", Name: "Great hall"})
+	must(t, err)
+	f.save(t, old, "name", "Small hall").is(t, http.StatusConflict).says(t, "Bea Brandt").says(t, "It is now: Great hall")
+
+	must(t, f.registry.Devices.DeleteGroup(ctx, colleague, org, "hall"))
+	f.save(t, old, "name", "Small hall").is(t, http.StatusConflict).says(t, "was deleted")
+}
+
+// A form that is rendered differently each time would always be in conflict.
+func TestEveryEditFormHasAStampThatHolds(t *testing.T) {
+	t.Parallel()
+	f := start(t)
+	f.signIn(t)
+	f.withReading(t)
+	found := 0
+	for address, download := range f.personalAddresses(t) {
+		if path, _, _ := strings.Cut(address, "?"); download || path == "/events" || path == "/numbers/live" {
+			continue
+		}
+		for i := range f.do(t, "GET", address).editForms(t) {
+			found++
+			form := f.do(t, "GET", address).editForms(t)[i]
+			if a := f.save(t, form); !form.values.Has("shown") || a.status == http.StatusConflict {
+				t.Errorf("%s: the form for %s has the stamp %q, and is answered with %d", address, form.action, form.values.Get("shown"), a.status)
+			}
+		}
+	}
+	if found < 12 {
+		t.Errorf("only %d forms are found", found)
+	}
+}
+
+var (
+	templateForm = regexp.MustCompile(`(?s)<form method="post".*?</form>`)
+	savesButton  = regexp.MustCompile(`<button[^>]*>(?:\{\{[^}]*\}\})?(?:Save|[^<]*\{\{else\}\}Save)`)
+)
+
+// These need no stamp. They set a value without showing the present one, or their handler writes only what has changed.
+var writesOnlyWhatIsTyped = []string{"/limits", "/limits/client", "/dashboards/exchanges", "/account/address", "/devices/edit"}
+
+func TestEveryFormThatSavesIsProtected(t *testing.T) {
+	t.Parallel()
+	pages, err := filepath.Glob("templates/*.html")
+	must(t, err)
+	parts, err := filepath.Glob("templates/parts/*.html")
+	must(t, err)
+	for _, name := range append(pages, parts...) {
+		source, err := os.ReadFile(name)
+		must(t, err)
+		for _, form := range templateForm.FindAllString(string(source), -1) {
+			protected := strings.Contains(form, "data-edits") || strings.Contains(form, `name="version"`)
+			exempt := slices.ContainsFunc(writesOnlyWhatIsTyped, func(action string) bool { return strings.Contains(form, `action="`+action+`"`) })
+			if savesButton.MatchString(form) && !protected && !exempt {
+				t.Errorf("%s: a form that saves needs data-edits, or a version of its own: %.100s", name, form)
+			}
+		}
+	}
+}
