@@ -159,7 +159,8 @@ func (e *Endpoint) call(ctx context.Context, request safehttp.Request, now time.
 func explain(err error) error {
 	switch {
 	case errs.CodeOf(errors.Unwrap(err)) == errs.Denied:
-		return errors.New("its address is not on the public internet; the server's operator can allow it with routes.allow")
+		return errors.New("its address is not on the public internet; an administrator of the server can allow it " +
+			"under Server > Local networks, or with routes.allow")
 	case errors.Is(err, context.Canceled):
 		return errAbandoned
 	case errors.Is(err, context.DeadlineExceeded):

@@ -2,6 +2,7 @@ package forwarding
 
 import (
 	"context"
+	"net/netip"
 
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
@@ -18,6 +19,7 @@ type definition struct {
 	Action    Action
 	Connector Connector
 	Remote    Remote
+	Networks  []netip.Prefix // that an administrator has allowed; the job restarts when they change
 }
 
 // exported is a definition on its way to the leader of a partition, with the secrets that its encoding leaves out.
@@ -43,6 +45,7 @@ func (e Ends) Import(ctx context.Context, control *rpc.Conn, key delivery.Key) (
 	}
 	d := x.Definition
 	d.Action.Request, d.Remote.Credentials = x.Request, x.Credentials
+	e.Guard = e.Guard.WithAdded(d.Networks)
 	job, err := e.job(key, d)
 	if err != nil {
 		return nil, err

@@ -7,7 +7,6 @@ import (
 	"iter"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -69,7 +68,7 @@ func (c catalog) Versions(ctx context.Context) (map[delivery.Key]string, error) 
 			ids = connector.jobIDs()
 		}
 		for _, id := range ids {
-			all[delivery.Key{Org: r.key.Org, ID: id}] = strconv.FormatInt(r.updated, 10)
+			all[delivery.Key{Org: r.key.Org, ID: id}] = fmt.Sprint(r.updated, " ", c.Guard.AddedNow())
 		}
 	}
 	return all, nil
@@ -101,6 +100,7 @@ func (c catalog) Load(ctx context.Context, key delivery.Key) (*delivery.Job, err
 	if err != nil {
 		return nil, err
 	}
+	d.Networks = c.Guard.AddedNow()
 	job.Export = d.export
 	return job, nil
 }

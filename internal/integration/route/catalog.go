@@ -2,12 +2,15 @@ package route
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
+	"github.com/keepmq/keepmq/internal/integration/localnet"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -22,7 +25,7 @@ const dialTimeout = 15 * time.Second
 // A catalog presents the stored routes as jobs.
 type catalog struct{ *Service }
 
-// Versions implements delivery.Catalog. A version includes the limits of the backlog.
+// Versions implements delivery.Catalog. A version includes the limits of the backlog, and the allowed networks.
 func (c catalog) Versions(ctx context.Context) (map[delivery.Key]string, error) {
 	all, err := c.versions(ctx)
 	if err != nil {
@@ -33,7 +36,7 @@ func (c catalog) Versions(ctx context.Context) (map[delivery.Key]string, error) 
 		if err != nil {
 			return nil, err
 		}
-		all[key] = fmt.Sprint(version, " ", messages, " ", bytes)
+		all[key] = fmt.Sprint(version, " ", messages, " ", bytes, " ", c.cfg.Guard.AddedNow())
 	}
 	return all, nil
 }
@@ -142,8 +145,18 @@ func Dialer(guard webhook.Guard) func(ctx context.Context, network, address stri
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := dialer.DialContext(ctx, network, address)
 		if errs.CodeOf(err) == errs.Denied {
-			return nil, errs.Wrap(errs.Denied, err, "the address is not on the public internet; the server's operator can allow it with routes.allow")
+			return nil, errs.Wrap(errs.Denied, err, "the address is not on the public internet; "+localnet.Remedy(guard, dialled(err)))
 		}
 		return conn, err
 	}
+}
+
+// dialled returns the address to which a connection has failed, or the zero address.
+func dialled(err error) netip.Addr {
+	var failed *net.OpError
+	if !errors.As(err, &failed) {
+		return netip.Addr{}
+	}
+	tcp, _ := failed.Addr.(*net.TCPAddr)
+	return tcp.AddrPort().Addr()
 }

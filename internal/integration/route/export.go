@@ -2,6 +2,7 @@ package route
 
 import (
 	"context"
+	"net/netip"
 	"reflect"
 	"slices"
 	"sync/atomic"
@@ -37,6 +38,7 @@ type definition struct {
 	Password, Key string
 	Queue         int
 	QueueBytes    int64
+	Networks      []netip.Prefix // that an administrator has allowed; the route restarts when they change
 }
 
 // terms are all that a stage needs from control's database.
@@ -67,6 +69,7 @@ func (s *Service) export(mux *rpc.Mux, job *delivery.Job, r *record, p *plan) {
 		return definition{
 			Name: r.name, Paused: r.paused, Owner: r.Owner.Principal, Queue: job.Queue, QueueBytes: job.QueueBytes,
 			Spec: p.spec, Earlier: r.Earlier, Password: p.spec.Password.Reveal(), Key: p.spec.Key.Reveal(),
+			Networks: s.cfg.Guard.AddedNow(),
 		}, nil
 	})
 	noteRefusal.Handle(mux, s.noteRefusal)
@@ -138,6 +141,7 @@ func (e Ends) Import(ctx context.Context, control *rpc.Conn, key delivery.Key) (
 		known = t.Number
 		return st.decide, nil
 	}
+	e.Guard = e.Guard.WithAdded(d.Networks)
 	e.attach(job, key, d.Owner, p, nil)
 	return job, nil
 }

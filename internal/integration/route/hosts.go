@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/integration/localnet"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/integration/route/postgres"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
@@ -31,7 +32,7 @@ func CheckHosts(guard webhook.Guard, u *url.URL, sockets ...string) error {
 	for _, address := range addresses {
 		addr, err := netip.ParseAddr((&url.URL{Host: address}).Hostname())
 		if err == nil && guard.Check(addr) != nil {
-			return errs.E(errs.Invalid, "%s is not on the public internet; the server's operator can allow it with routes.allow", addr)
+			return errs.E(errs.Invalid, "%s is not on the public internet; %s", addr, localnet.Remedy(guard, addr))
 		}
 	}
 	return nil

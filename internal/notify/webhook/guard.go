@@ -1,9 +1,11 @@
 package webhook
 
 import (
+	"context"
 	"net"
 	"net/netip"
 	"net/url"
+	"slices"
 	"syscall"
 	"time"
 
@@ -14,6 +16,24 @@ import (
 // but public addresses through.
 type Guard struct {
 	Allowed []netip.Prefix // let through whatever they are
+	// Added returns more such ranges, which may change while the server runs. nil: none can be added.
+	Added func() []netip.Prefix
+}
+
+// AddedNow returns the ranges that Added has at this moment.
+func (g Guard) AddedNow() []netip.Prefix {
+	if g.Added == nil {
+		return nil
+	}
+	return g.Added()
+}
+
+// WithAdded returns g with a fixed list of added ranges, as another process has told them.
+func (g Guard) WithAdded(ranges []netip.Prefix) Guard {
+	if len(g.Allowed) == 0 { // this process's own configuration decides otherwise
+		g.Added = func() []netip.Prefix { return ranges }
+	}
+	return g
 }
 
 // special are the ranges of the public address space that are not the
@@ -44,10 +64,9 @@ func (g Guard) Check(a netip.Addr) error {
 		return refused
 	}
 	a = a.Unmap()
-	for _, p := range g.Allowed {
-		if p.Contains(a) {
-			return nil
-		}
+	contains := func(p netip.Prefix) bool { return p.Contains(a) }
+	if slices.ContainsFunc(g.Allowed, contains) || slices.ContainsFunc(g.AddedNow(), contains) {
+		return nil
 	}
 	if a.Is6() && !global.Contains(a) {
 		return refused
@@ -73,6 +92,28 @@ func (g Guard) control(_, address string, _ syscall.RawConn) error {
 // Dialer returns what connects to no address that g refuses.
 func (g Guard) Dialer(timeout time.Duration) *net.Dialer {
 	return &net.Dialer{Timeout: timeout, Control: g.control}
+}
+
+// dial connects as Dialer does. The connection sends nothing more once its address is no longer among the added ranges.
+func (g Guard) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := g.Dialer(Timeout).DialContext(ctx, network, address)
+	if err != nil || g.Added == nil {
+		return conn, err
+	}
+	return checkedConn{conn, g}, nil
+}
+
+// A checkedConn asks its guard before each write.
+type checkedConn struct {
+	net.Conn
+	guard Guard
+}
+
+func (c checkedConn) Write(p []byte) (int, error) {
+	if err := c.guard.control("", c.RemoteAddr().String(), nil); err != nil {
+		return 0, err
+	}
+	return c.Conn.Write(p)
 }
 
 // maxURL bounds the address of a receiver.

@@ -77,13 +77,12 @@ func New(g Guard, roots *x509.CertPool) *Client {
 // HTTP returns a client for addresses that somebody else chose: it connects to
 // nothing that g refuses, follows no redirect, and waits no longer than Timeout.
 func HTTP(g Guard, roots *x509.CertPool) *http.Client {
-	dialer := g.Dialer(Timeout)
 	return &http.Client{
 		Timeout:       Timeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
 			Proxy:                  nil, // a proxy would resolve the name again, and ask no Guard
-			DialContext:            dialer.DialContext,
+			DialContext:            g.dial,
 			TLSClientConfig:        &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots},
 			TLSHandshakeTimeout:    Timeout,
 			DisableKeepAlives:      true, // so that every request has its address checked

@@ -43,6 +43,7 @@ import (
 	"github.com/keepmq/keepmq/internal/incident"
 	"github.com/keepmq/keepmq/internal/incident/accesslog"
 	"github.com/keepmq/keepmq/internal/integration/forwarding"
+	"github.com/keepmq/keepmq/internal/integration/localnet"
 	"github.com/keepmq/keepmq/internal/integration/route"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -122,6 +123,7 @@ var Resources = slices.Concat(
 	sealed.Resources,
 	mailqueue.Resources,
 	mailserver.Resources,
+	localnet.Resources,
 	backup.Resources,
 	ca.Resources,
 	caremote.Resources,

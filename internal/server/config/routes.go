@@ -9,7 +9,7 @@ import (
 // Routes configures organisations' routes to Kafka, databases and other systems.
 type Routes struct {
 	// Allow are private address ranges (CIDR) that routes and login services may connect to. This holds for those of every
-	// organisation.
+	// organisation. If it is empty, administrators allow ranges in the console, under Server > Local networks.
 	Allow []string `yaml:"allow"`
 	// Sockets are the Unix sockets of PostgreSQL that routes may connect to, such as
 	// /var/run/postgresql/.s.PGSQL.5432. This holds for every organisation, so each route must sign in with a password.

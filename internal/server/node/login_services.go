@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/loginservice"
 	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/integration/localnet"
 	"github.com/keepmq/keepmq/internal/integration/route"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -20,10 +21,12 @@ import (
 
 // connectLoginServices lets the registry call login services, at the addresses that routes may reach.
 func (n *Node) connectLoginServices(c *registry.Config) error {
-	guard, err := guardOf("routes.allow", n.config.Routes.Allow)
+	configured, err := guardOf("routes.allow", n.config.Routes.Allow)
 	if err != nil {
 		return err
 	}
+	n.networks = &localnet.List{InFile: configured.Allowed}
+	guard := n.networks.Guard()
 	c.LoginServices = loginservice.Config{
 		HTTP:      func(roots *x509.CertPool) *http.Client { return webhook.HTTP(guard, roots) },
 		CheckHost: func(u *url.URL) error { return route.CheckHosts(guard, u) },

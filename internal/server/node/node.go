@@ -59,6 +59,7 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/connevents"
 	"github.com/keepmq/keepmq/internal/integration/forwarding"
 	"github.com/keepmq/keepmq/internal/integration/home"
+	"github.com/keepmq/keepmq/internal/integration/localnet"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -125,6 +126,7 @@ type Node struct {
 	post     *mailqueue.Post
 
 	mailServer *mailserver.Service
+	networks   *localnet.List // where routes and login services may connect to
 
 	limitLog *quota.Log
 	https    *http.Server
@@ -262,7 +264,7 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 }
 
 // openFaces builds what clients and people talk to.
-func (n *Node) openFaces(context.Context) (err error) {
+func (n *Node) openFaces(ctx context.Context) (err error) {
 	n.budget = newBudget(n.config)
 	n.homes = home.New(home.Config{Engine: n.engine, Log: n.log, Orgs: n.registry.Orgs.Homes, Roots: n.registry.Users.HomeRoots})
 	n.manage = mgmt.New(mgmt.Config{DB: n.db, Devices: n.registry.Devices, Engine: n.engine, Log: n.log,
@@ -272,7 +274,7 @@ func (n *Node) openFaces(context.Context) (err error) {
 		Carried: func() iter.Seq2[auth.OrgID, int64] { return n.broker.Carried() }})
 	n.usageLog = usage.New(usage.Config{DB: n.db, Devices: n.registry.Devices, Log: n.log, All: n.counted, One: n.countedOf, Synced: func() engine.Tally { return n.engine.Synced() }})
 	n.openMonitor()
-	if err := n.openServices(); err != nil {
+	if err := n.openServices(ctx); err != nil {
 		return err
 	}
 	n.latest = lastevent.New(lastevent.Config{DB: n.db, Devices: n.registry.Devices, Engine: n.engine, Ring: n.ring, Log: n.log,

@@ -14,7 +14,7 @@ func (n *Node) openOutlets() error {
 	if err != nil {
 		return err
 	}
-	n.outlet = forwarding.New(forwarding.Config{DB: n.db, Devices: n.registry.Devices, Runner: n.services.Deliveries, Ring: n.ring, Guard: ends.Guard,
+	n.outlet = forwarding.New(forwarding.Config{DB: n.db, Devices: n.registry.Devices, Runner: n.services.Deliveries, Ring: n.ring, Guard: n.networks.Guard(),
 		Web: ends.Web, CheckURL: guard.CheckURL, Log: n.log})
 	n.services.Incidents.AddWays(n.outlet.Ways())
 	return nil

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"strings"
 	"time"
 
@@ -12,11 +13,7 @@ import (
 )
 
 // openServices builds the services that the API and the console share.
-func (n *Node) openServices() error {
-	routeGuard, err := guardOf("routes.allow", n.config.Routes.Allow)
-	if err != nil {
-		return err
-	}
+func (n *Node) openServices(ctx context.Context) error {
 	n.activity = accesslog.New(accesslog.Config{DB: n.db, Ring: n.ring, Log: n.log, Now: time.Now})
 	n.services = services.New(services.Config{
 		Cluster:      n.cluster.groups(),
@@ -42,7 +39,7 @@ func (n *Node) openServices() error {
 		Direct:       func() downlink.Brokers { return n.broker },
 		Limits:       n.config.Limits,
 		MaxHTTPS:     maxHTTPS(),
-		RouteGuard:   routeGuard,
+		Networks:     n.networks,
 		RouteSockets: n.config.Routes.Sockets,
 		RouteWorkers: n.cluster.dialWorkers(serviceRoutes),
 		Topology:     topology{n.cluster, n},
@@ -52,7 +49,7 @@ func (n *Node) openServices() error {
 	})
 	n.manage.Grant = n.services.Rollouts.Grant
 	n.manage.FirmwareNamed = n.services.Rollouts.FirmwareNamed
-	return nil
+	return n.services.LocalNetworks.Load(ctx)
 }
 
 // restoredAt returns when an organisation was last restored from a backup, or the zero time.

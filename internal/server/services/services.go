@@ -30,13 +30,13 @@ import (
 	"github.com/keepmq/keepmq/internal/incident"
 	"github.com/keepmq/keepmq/internal/incident/accesslog"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
+	"github.com/keepmq/keepmq/internal/integration/localnet"
 	"github.com/keepmq/keepmq/internal/integration/route"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/notify/mailserver"
-	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
 	"github.com/keepmq/keepmq/internal/ota/rollout"
@@ -92,6 +92,8 @@ type Set struct {
 
 	Routes     *route.Service   // routes into other systems
 	Deliveries *delivery.Runner // runs them, and Watson's actions and connectors
+
+	LocalNetworks *localnet.Service // the private networks that they may reach
 }
 
 // Config names what the services are built on. New needs DB, Ring and Registry;
@@ -125,10 +127,10 @@ type Config struct {
 	Limits   quota.Limits // what holds for everybody
 	MaxHTTPS int          // how many connections the HTTPS port accepts
 
-	RouteGuard   webhook.Guard // where routes may connect to
-	RouteSockets []string      // and to which Unix sockets
-	RouteWorkers worklink.Dial // reaches the leaders of partitions; nil: they all run here
-	Topology     keys.Topology // the processes that hold keys; nil: only this one
+	Networks     *localnet.List // the private networks that routes may connect to; nil: the stored ones
+	RouteSockets []string       // and to which Unix sockets
+	RouteWorkers worklink.Dial  // reaches the leaders of partitions; nil: they all run here
+	Topology     keys.Topology  // the processes that hold keys; nil: only this one
 
 	ConsoleURL func() string // where people reach the server
 	DeviceURL  func() string // where devices do, without a final slash
@@ -228,7 +230,11 @@ func New(c Config) Set {
 		Now:       time.Now,
 	})
 	s.Automations = newAutomations(c, s)
+	if c.Networks == nil {
+		c.Networks = new(localnet.List)
+	}
 	s.Deliveries, s.Routes = newRoutes(c)
+	s.LocalNetworks = localnet.New(localnet.Config{DB: c.DB, People: c.Registry.People, List: c.Networks, Changed: s.Deliveries.Sync})
 	c.Registry.Access.AddBelongings(s.Dashboards.Belongings(), s.Routes.Belongings(), s.Automations.Belongings(), s.Commands.Belongings())
 	s.Configuration = newConfiguration(c, s.Routes)
 	s.Incidents = newIncidents(c, s)
@@ -281,6 +287,7 @@ func newIncidents(c Config, s Set) *incident.Service {
 	incidents.AddWays(s.Rollouts.Ways())
 	incidents.AddWays(s.Routes.Ways())
 	incidents.AddWays(s.MailServer.Ways())
+	incidents.AddWays(s.LocalNetworks.Ways())
 	incidents.AddWays(c.Manage.Ways())
 	return incidents
 }
@@ -361,7 +368,7 @@ func newRoutes(c Config) (*delivery.Runner, *route.Service) {
 		Meanings:  c.History.Meanings,
 		Schemas:   c.Registry.Verifier.EventSchemas,
 		Refusals:  c.Registry.RefusalLog,
-		Guard:     c.RouteGuard,
+		Guard:     c.Networks.Guard(),
 		Sockets:   c.RouteSockets,
 		Limits: func(ctx context.Context, org auth.OrgID) (quota.Limits, error) {
 			own, err := c.Registry.Verifier.Limits(ctx, org, "")
