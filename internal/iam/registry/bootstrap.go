@@ -192,3 +192,8 @@ func (r *Registry) Reissue(ctx context.Context) (BootstrapResult, error) {
 	}
 	return b, nil
 }
+
+// IsFirstDevice reports whether a device has the name of the one that a new server makes by itself.
+func IsFirstDevice(name records.DeviceName) bool {
+	return name.Type == firstType && name.ID == firstDevice
+}

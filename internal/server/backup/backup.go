@@ -116,6 +116,7 @@ type Job struct {
 	Error string
 	Lost  []string // what a restore could not bring back
 	run   func(context.Context) (lost []string, err error)
+	ended chan struct{} // closed once it is Done
 }
 
 func (s *Service) start(run func(context.Context) error) (Job, error) {
@@ -126,7 +127,7 @@ func (s *Service) start(run func(context.Context) error) (Job, error) {
 func (s *Service) startRestore(run func(context.Context) (lost []string, err error)) (Job, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	j := &Job{ID: rand.Text(), run: run}
+	j := &Job{ID: rand.Text(), run: run, ended: make(chan struct{})}
 	select {
 	case s.waiting <- j:
 		s.jobs = append(s.jobs[max(0, len(s.jobs)-maxJobs):], j)
@@ -153,6 +154,7 @@ func (s *Service) do(ctx context.Context, j *Job) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	j.Done, j.Error, j.Lost, j.run = true, text(err), lost, nil // run may hold keys
+	close(j.ended)
 }
 
 // text gives the cause too, because only the server's administrators read it.
@@ -175,4 +177,17 @@ func (s *Service) Job(a iam.Actor, id string) (Job, error) {
 		return Job{}, errs.E(errs.NotFound, "there is no such job; if the server has restarted, run the command again")
 	}
 	return *s.jobs[i], nil
+}
+
+// AwaitJob is Job once the job is done, or once ctx has ended.
+func (s *Service) AwaitJob(ctx context.Context, a iam.Actor, id string) (Job, error) {
+	j, err := s.Job(a, id)
+	if err != nil {
+		return Job{}, err
+	}
+	select {
+	case <-j.ended:
+	case <-ctx.Done():
+	}
+	return s.Job(a, id)
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"filippo.io/age"
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
@@ -92,7 +91,7 @@ func backupKey(e *env) *cobra.Command {
 }
 
 func writeBackupKey(name string) (public string, err error) {
-	pair, err := age.GenerateX25519Identity()
+	public, text, err := archive.NewKey()
 	if err == nil {
 		name, err = textfile.Path(name)
 	}
@@ -103,11 +102,11 @@ func writeBackupKey(name string) (public string, err error) {
 	if err != nil {
 		return "", hint("name a new file with --out", "%v", err)
 	}
-	_, err = fmt.Fprintf(f, "# KeepMQ backup key\n# public key: %s\n%s\n", pair.Recipient(), pair)
+	_, err = f.WriteString(text)
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return "", errors.Join(err, os.Remove(name))
 	}
-	return pair.Recipient().String(), nil
+	return public, nil
 }
 
 func backupCreate(e *env) *cobra.Command {

@@ -71,7 +71,7 @@ func auditDetails(prefix string, detail map[string]any) (all []field) {
 			all = append(all, field{name, cmp.Or(visible(v), "–")})
 		default:
 			text, _ := json.Marshal(v) // it was read from JSON
-			all = append(all, field{name, visible(string(text))})
+			all = append(all, field{name, visible(unescapeJSON(string(text)))})
 		}
 	}
 	return all

@@ -14,7 +14,8 @@ type backupsPage struct {
 	frame
 	said
 	backup.Status
-	At time.Time
+	At  time.Time
+	Job *backup.Job // the one that the person has just started
 }
 
 func (s *server) showBackups(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
@@ -25,18 +26,36 @@ func (s *server) showBackups(w http.ResponseWriter, r *http.Request, actor iam.A
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
+	if job, err := s.backups.Job(actor, r.URL.Query().Get("job")); err == nil {
+		p.Job = &job
+	}
 	return s.render(w, r, what.status(), "backups.html", p)
 }
 
-func (s *server) setBackupRetention(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	keep, err := postedRetention(r)
-	if err == nil {
-		err = s.backups.SetRetention(r.Context(), actor, keep)
+func (s *server) changeBackups(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
+	next := "/backups?done=saved"
+	switch posted(r, "do") {
+	case "now":
+		var job backup.Job
+		job, err = s.backups.Create(r.Context(), actor, nil, false)
+		next = "/backups?job=" + job.ID
+	case "forget":
+		err = s.backups.Forget(r.Context(), actor, r.PostFormValue("place"))
+	default:
+		err = s.setBackupRetention(r, actor)
 	}
 	if err != nil {
 		return showRefusal(w, r, actor, err, s.showBackups, said{})
 	}
-	return redirect(w, r, "/backups?done=saved")
+	return redirect(w, r, next)
+}
+
+func (s *server) setBackupRetention(r *http.Request, actor iam.Actor) error {
+	keep, err := postedRetention(r)
+	if err != nil {
+		return err
+	}
+	return s.backups.SetRetention(r.Context(), actor, keep)
 }
 
 func postedRetention(r *http.Request) (backup.Retention, error) {

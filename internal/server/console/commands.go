@@ -58,7 +58,7 @@ func (c commandRow) Badge() string {
 }
 
 // Brief returns the beginning of a payload or a reply.
-func (commandRow) Brief(b []byte) string { return safetext.Line(string(b), 200) }
+func (commandRow) Brief(b []byte) string { return safetext.Line(unescapeJSON(string(b)), 200) }
 
 func (s *server) deviceCommands(r *http.Request, actor iam.Actor, p *devicePage) error {
 	all, next, err := s.Commands.List(r.Context(), actor, p.Org.ID, p.name(), iam.Page{Limit: maxRecords, After: r.URL.Query().Get("after")})

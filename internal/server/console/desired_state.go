@@ -35,7 +35,7 @@ type stateForm struct {
 func newStateForm(r *http.Request, label string, values document.Object, version int64) stateForm {
 	var text bytes.Buffer
 	_ = json.Indent(&text, values.JSON(), "", "  ") // it is valid
-	in := input{Name: "desired", Label: label, Type: "area", Rows: 10, Max: document.MaxText, Value: text.String(),
+	in := input{Name: "desired", Label: label, Type: "area", Rows: 10, Max: document.MaxText, Value: unescapeJSON(text.String()),
 		Hint: "A JSON object. Keys that you remove are deleted.", Example: `{"interval": 30}`}
 	form := stateForm{Input: refill(r, in)[0], Version: strconv.FormatInt(version, 10)}
 	if r.PostForm.Has("version") { // a stale form stays stale, so that it cannot overwrite what was never shown
@@ -74,7 +74,7 @@ func (statePart) NameInput() input {
 }
 
 // Brief returns the beginning of a value.
-func (statePart) Brief(value string) string { return safetext.Line(value, 200) }
+func (statePart) Brief(value string) string { return safetext.Line(unescapeJSON(value), 200) }
 
 func (p devicePage) downlinkName() downlink.Device {
 	return downlink.Device{Org: p.Org.ID, Type: p.Device.Type, ID: p.Device.ID}

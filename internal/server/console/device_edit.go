@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -18,7 +19,8 @@ import (
 
 const (
 	editDevicePath = "/devices/edit"
-	maxDeviceForm  = 64 << 10 // bytes; seven details of 500 characters, percent-encoded
+	shownMetadata  = "before.metadata"
+	maxDeviceForm  = 128 << 10 // bytes; seven details of 500 characters and the metadata twice, percent-encoded
 )
 
 // An editDevicePage changes the details of a device.
@@ -27,13 +29,14 @@ type editDevicePage struct {
 	said
 	Device records.Device
 	Form   []input
-	Before [][2]string // hidden fields with a digest of each value as it was shown
+	More   []input     // folded
+	Before [][2]string // hidden fields with a digest of each value as it was shown, and the metadata itself
 }
 
 // detailInputs returns the fields for a device's details, named as in the JSON of records.DeviceInfo.
 func detailInputs(info records.DeviceInfo) []input {
 	all := []input{
-		{Name: "description", Label: "Description", Value: info.Description},
+		{Name: "description", Label: "Name", Value: info.Description, Hint: "People see this in place of the id."},
 		{Name: "descriptiveLocation", Label: "Place", Value: info.DescriptiveLocation},
 		{Name: "serialNumber", Label: "Serial number", Value: info.SerialNumber},
 		{Name: "manufacturer", Label: "Manufacturer", Value: info.Manufacturer},
@@ -92,7 +95,15 @@ func (s *server) showEditDevice(w http.ResponseWriter, r *http.Request, actor ia
 		}
 		p.Before = append(p.Before, [2]string{name, before})
 	}
-	p.Form = refill(r, p.Form...)
+	metadata := input{Name: "metadata", Label: "Metadata", Type: "area", Rows: 5, Value: metadataText(ownersMetadata(d)), Optional: true,
+		Hint: "One key on each line, as in customer = Smith & Sons. Groups, alarm rules and formulas can use these values."}
+	shown := metadata.Value
+	if r.PostForm.Has(shownMetadata) {
+		shown = r.PostFormValue(shownMetadata)
+	}
+	p.Before = append(p.Before, [2]string{shownMetadata, shown})
+	all := refill(r, slices.Insert(p.Form, 2, metadata)...)
+	p.Form, p.More = all[:3], all[3:]
 	return s.render(w, r, p.status(), "device_edit.html", p)
 }
 
@@ -126,16 +137,26 @@ func (s *server) saveDevice(r *http.Request, actor iam.Actor, d mgmt.Name) error
 	if err != nil {
 		return err
 	}
+	var change records.DetailsChange
+	if len(details) > 0 {
+		change.Info = info
+	}
+	if r.PostForm.Has("metadata") {
+		change.MetadataPatch, err = metadataPatch(r.PostFormValue(shownMetadata), r.PostFormValue("metadata"))
+		if err != nil {
+			return err
+		}
+	}
 	err = s.registry.Atomically(r.Context(), actor, d.Org, func(ctx context.Context) error {
 		if gateway, changed := edited(r, "gateway"); changed {
 			if err := s.registry.Devices.SetDeviceGateway(ctx, actor, d.Org, d.Type, d.ID, gateway); err != nil {
 				return err
 			}
 		}
-		if len(details) == 0 {
+		if change.Info == nil && change.MetadataPatch == "" {
 			return nil
 		}
-		_, err := s.registry.Devices.DescribeDevice(ctx, actor, d.Org, d.Type, d.ID, records.DetailsChange{Info: info})
+		_, err := s.registry.Devices.DescribeDevice(ctx, actor, d.Org, d.Type, d.ID, change)
 		return err
 	})
 	if err != nil || !moved {

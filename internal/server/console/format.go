@@ -1,8 +1,12 @@
 package console
 
 import (
+	"encoding/json"
 	"fmt"
+	"regexp"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"golang.org/x/text/language"
 	"golang.org/x/text/message"
@@ -34,4 +38,23 @@ func binarySize(n int64) string {
 		size, units = size/1024, units[1:]
 	}
 	return strings.TrimSuffix(fmt.Sprintf("%.1f", size), ".0") + " " + units[0]
+}
+
+// jsonEscapes matches a run of \u escapes. It matches an escaped backslash too, so that a "u" after one stays a letter.
+var jsonEscapes = regexp.MustCompile(`\\\\|(?:\\u[0-9a-fA-F]{4})+`)
+
+// unescapeJSON returns the same JSON with visible characters in place of their escapes, as in & for \u0026. Other text stays as it is.
+func unescapeJSON(text string) string {
+	if !json.Valid([]byte(text)) {
+		return text
+	}
+	needsEscape := func(c rune) bool { return c == '"' || c == '\\' || c == utf8.RuneError || !unicode.IsPrint(c) }
+	return jsonEscapes.ReplaceAllStringFunc(text, func(escapes string) string {
+		var plain string
+		err := json.Unmarshal([]byte(`"`+escapes+`"`), &plain)
+		if err != nil || strings.ContainsFunc(plain, needsEscape) {
+			return escapes
+		}
+		return plain
+	})
 }

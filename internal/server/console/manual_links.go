@@ -95,6 +95,7 @@ var manualSections = map[string]string{
 
 	"/server/admins":       "guides/server.md#administrators",
 	"/server/mail":         "guides/server.md#e-mail",
+	"/server/networks":     "guides/routes.md#a-database-on-your-local-network",
 	"/server/notices":      "guides/incidents.md#give-notice-to-all-organisations",
 	"/server/keys":         "guides/keys.md",
 	"/settings/partitions": "guides/partitions.md",

@@ -205,6 +205,7 @@ var installation = []navRow{
 	{Words: "Backups", Path: "/backups"},
 	{Words: "Master key", Path: serverKeysPath},
 	{Words: "Mail server", Path: "/server/mail"},
+	{Words: "Local networks", Path: localNetworksPath},
 	{Words: "Cluster", Path: "/cluster"},
 	{Words: "Notices", Path: noticesPath},
 	{Words: "Server incidents", Path: "/incidents"},
@@ -230,6 +231,9 @@ func (f frame) navigate(named bool) []navSection {
 	path, admin := f.Here, f.Operator
 	var all []navSection
 	current := listedPage(path)
+	if i := slices.IndexFunc(installation, func(row navRow) bool { return strings.HasPrefix(path, row.Path+"/") }); i >= 0 {
+		path = installation[i].Path
+	}
 	ofServer := admin && !named && slices.ContainsFunc(installation, func(row navRow) bool { return row.Path == cmp.Or(current, path) })
 	for _, section := range navigation {
 		var links []tab

@@ -31,6 +31,7 @@ type overviewPage struct {
 	Live    bool // the person may receive readings
 	Summary summary
 
+	Checklist    checklist
 	Tight        []share // the limits that are used most
 	Certificates certificates.CertificateStanding
 	Cards        []deviceCard
@@ -90,6 +91,10 @@ func (s *server) completeOverview(ctx context.Context, actor iam.Actor, p *overv
 	}
 	if p.Summary.Loading {
 		return nil
+	}
+	p.Checklist, err = s.checklist(ctx, actor, p)
+	if err != nil {
+		return err
 	}
 	if err := s.chooseCards(ctx, actor, p); err != nil {
 		return err

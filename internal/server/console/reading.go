@@ -114,7 +114,7 @@ func (r *reading) add(name string, v any, depth int) {
 		r.put(name, safetext.Chars(v, maxText))
 	case []any:
 		if b, err := json.Marshal(v); err == nil {
-			r.put(name, safetext.Chars(string(b), maxText))
+			r.put(name, safetext.Chars(unescapeJSON(string(b)), maxText))
 		}
 	}
 }

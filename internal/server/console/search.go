@@ -94,17 +94,18 @@ func (s *server) dashboardHits(ctx context.Context, actor iam.Actor, p searchPag
 
 // pageKeywords are other words by which people look for a page.
 var pageKeywords = map[string]string{
-	"/account":     "password passkey 2fa",
-	"/alarms":      "rule threshold mute escalation",
-	"/automations": "schedule scheduler cron timer reports",
-	"/contacts":    "email e-mail recipients notifications webhooks sms telegram pagerduty slack",
-	"/artifacts":   "firmware files",
-	"/members":     "invite customer user",
-	"/refusals":    "refused cannot connect errors",
-	"/rollouts":    "firmware update ota",
-	"/routes":      "postgresql kafka influxdb s3 database export",
-	"/server/mail": "email e-mail smtp",
-	"/settings":    "logo colour brand export",
+	"/account":         "password passkey 2fa",
+	"/alarms":          "rule threshold mute escalation",
+	"/automations":     "schedule scheduler cron timer reports",
+	"/contacts":        "email e-mail recipients notifications webhooks sms telegram pagerduty slack",
+	"/artifacts":       "firmware files",
+	"/members":         "invite customer user",
+	"/refusals":        "refused cannot connect errors",
+	"/rollouts":        "firmware update ota",
+	"/routes":          "postgresql kafka influxdb s3 database export",
+	"/server/mail":     "email e-mail smtp",
+	"/server/networks": "private address database allow lan",
+	"/settings":        "logo colour brand export",
 }
 
 func pageHits(_ context.Context, _ iam.Actor, p searchPage) (hitGroup, error) {

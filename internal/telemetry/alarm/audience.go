@@ -39,6 +39,20 @@ func (s *Service) AudienceOf(ctx context.Context, a iam.Actor, org auth.OrgID, r
 	return all[0].Audience, err
 }
 
+// ReachesSomebody reports whether an organisation has a rule whose alarms somebody is told of.
+func (s *Service) ReachesSomebody(ctx context.Context, a iam.Actor, org auth.OrgID) (bool, error) {
+	if err := s.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
+		return false, err
+	}
+	ctx = iam.ForOrg(ctx, org)
+	rules, err := s.rules(ctx, org)
+	if err != nil {
+		return false, err
+	}
+	err = s.addAudiences(ctx, org, rules)
+	return slices.ContainsFunc(rules, func(r Rule) bool { return len(r.Audience.Told) > 0 }), err
+}
+
 func (s *Service) addAudiences(ctx context.Context, org auth.OrgID, rules []Rule) error {
 	ctx = iam.ForOrg(ctx, org)
 	contacts, err := s.recipients(ctx, org)
