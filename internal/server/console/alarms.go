@@ -30,6 +30,7 @@ type alarmsPage struct {
 	frame
 	said
 	ruleForm
+	Linked bool   // a link has filled in some of the new rule
 	One    bool   // it shows one alarm
 	Self   string // its address, for refreshing
 	After  string // where its page of the list starts
@@ -77,7 +78,9 @@ func (s *server) showAlarms(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	if p.Rules, err = s.alarms.Rules(ctx, actor, p.Org.ID); err != nil {
 		return err
 	}
-	if p.ruleForm, err = s.ruleForm(r, actor, p.frame, linkedRule(r.URL.Query())); err != nil {
+	linked := linkedRule(r.URL.Query())
+	p.Linked = linked.Channel+linked.Source+linked.Group+linked.Type != ""
+	if p.ruleForm, err = s.ruleForm(r, actor, p.frame, linked); err != nil {
 		return err
 	}
 	if p.Mutes, err = s.alarms.Mutes(ctx, actor, p.Org.ID); err != nil {

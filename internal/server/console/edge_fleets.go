@@ -65,6 +65,9 @@ func (fleetsPage) Updated(f hub.EdgeFleet) int {
 	return f.Devices[hub.Healthy] + f.Devices[hub.Current] + f.Devices[hub.Watching]
 }
 
+// Checked reports whether the page shows the result of checking its form.
+func (p fleetsPage) Checked() bool { return p.Forecast != nil }
+
 func (s *server) showEdgeFleets(w http.ResponseWriter, r *http.Request, actor iam.Actor, p fleetsPage) (err error) {
 	if p.frame, err = s.ofOrg(r, actor); err != nil {
 		return err

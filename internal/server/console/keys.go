@@ -92,9 +92,6 @@ func (s *server) keys(w http.ResponseWriter, r *http.Request, actor iam.Actor, f
 	}
 	p.Pages = pageAfter(r, next)
 	p.Empty = empty{Title: "No API keys yet", Text: "Applications such as dashboards, databases and scripts use one to connect and to call the API."}
-	if p.May("application:write") {
-		p.Empty.Action, p.Empty.Address = "Create an API key", pageOf("/keys/new", p.Org.ID)
-	}
 	return s.render(w, r, p.status(), "keys.html", p)
 }
 

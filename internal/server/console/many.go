@@ -209,6 +209,7 @@ func (j jobRow) Standing() badge {
 // A jobsPage lists what was done with many devices.
 type jobsPage struct {
 	frame
+	said
 	Jobs  []jobRow
 	Pages pager
 }

@@ -10,7 +10,8 @@ import (
 // functions are what templates may call.
 var functions = template.FuncMap{"grouped": grouped, "amount": amount, "size": sizeWords, "reachTables": reachTables, "icon": icon,
 	"sentence": sentence, "role": rbac.Title, "confirm": newConfirm, "time": newMoment, "ago": ago, "day": dayElement, "reachCell": reachCell,
-	"metadata": metadataFields}
+	"metadata": metadataFields,
+	"list": newListHead, "empty": newEmpty}
 
 // What the templates in templates/parts are given.
 type (

@@ -53,6 +53,7 @@ type rolloutsPage struct {
 	Rollouts []rollout.Rollout
 	Form     []input // nil without an artifact
 	Preview  *rollout.Preview
+	Started  bool // the request has filled in some of the form
 }
 
 func (s *server) showRollouts(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) error {
@@ -70,6 +71,7 @@ func (s *server) renderRollouts(w http.ResponseWriter, r *http.Request, actor ia
 	if err != nil {
 		return err
 	}
+	p.Started = r.FormValue("artifact") != ""
 	var versions []choice
 	for _, x := range all {
 		if x.State == artifact.Available {

@@ -79,8 +79,6 @@ func (p usersPage) nothing(asked bool) empty {
 		return empty{Title: "This organisation has devices", Text: "MQTT users need an organisation with the plain or home profile.", Action: "Go to the devices", Address: pageOf("/devices", p.Org.ID)}
 	case asked:
 		return empty{Title: "No matching users", Text: "Search by the start of the name.", Action: "Show all", Address: pageOf("/users", p.Org.ID)}
-	case p.May("user:write"):
-		e.Action, e.Address = "Add a user", pageOf("/users/new", p.Org.ID)
 	}
 	return e
 }

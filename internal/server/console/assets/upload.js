@@ -9,7 +9,7 @@ class Refusal extends Error {}
 
 async function post(path, query, body) {
   const answer = await fetch(path + "?" + new URLSearchParams(query), { method: "POST", body });
-  if (answer.redirected) throw new Refusal("Sign in again, and push the same file to continue.");
+  if (answer.redirected) throw new Refusal("Sign in again, and upload the same file to continue.");
   if (answer.status === 422) throw new Refusal(await answer.text());
   if (answer.status === 409 || answer.status === 503) throw new Error(await answer.text());
   if (!answer.ok) throw new Refusal(`The server answered ${answer.status}. keepmq artifact push shows why.`);
@@ -18,7 +18,7 @@ async function post(path, query, body) {
 
 async function push(fields, say) {
   const file = fields.get("file");
-  if (file.size > most) throw new Error("Push files over 1 GiB with keepmq artifact push.");
+  if (file.size > most) throw new Error("Upload files over 1 GiB with keepmq artifact push.");
   const sum = new Uint8Array(await crypto.subtle.digest("SHA-256", await file.arrayBuffer()));
   const sha256 = Array.from(sum, (byte) => byte.toString(16).padStart(2, "0")).join("");
   const [org, name, version] = ["org", "name", "version"].map((field) => fields.get(field).trim());
@@ -34,7 +34,7 @@ async function push(fields, say) {
     } catch (error) {
       if (error instanceof Refusal) throw error;
       const reason = error instanceof TypeError ? "The connection was lost." : error.message;
-      if (failures === patience) throw new Error(`${reason} Push the same file again to continue.`);
+      if (failures === patience) throw new Error(`${reason} Upload the same file again to continue.`);
       say(`${reason} Trying again…`);
       await new Promise((resume) => setTimeout(resume, 2000));
     }

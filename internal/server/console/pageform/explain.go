@@ -56,6 +56,7 @@ func Explain(page []byte, path string, values url.Values, checks Checks) []byte 
 		return page
 	}
 	form.refill(values)
+	form.unfold()
 	warning := m.element(at)
 	var lines []string
 	for _, x := range form.mistakes(warning.firstText(), values, checks) {

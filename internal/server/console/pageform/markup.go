@@ -221,6 +221,17 @@ func (form *pageForm) refill(values url.Values) {
 	}
 }
 
+// unfold opens the Add button that the form is behind.
+func (form *pageForm) unfold() {
+	for _, f := range form.fields {
+		for _, fold := range f.folds {
+			if fold.get("class") == "add" {
+				fold.toggle("open", true)
+			}
+		}
+	}
+}
+
 // An option is one choice of a list.
 type option struct {
 	*token
