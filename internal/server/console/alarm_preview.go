@@ -2,12 +2,14 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net/http"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 )
@@ -25,17 +27,17 @@ func (s *server) previewRule(w http.ResponseWriter, r *http.Request, actor iam.A
 		return err
 	}
 	p.SendsMail = s.registry.People.SendsMail()
-	p.Preview = s.previewOf(r, actor, p.Org.ID, alarm.Rule{})
+	p.Preview = s.previewOf(r, actor, p.Org, alarm.Rule{})
 	return s.render(w, r, http.StatusOK, "alarms.html", p)
 }
 
 // previewOf previews the rule that was posted, or else the given one. The form works without that, so an error is only shown.
-func (s *server) previewOf(r *http.Request, actor iam.Actor, org auth.OrgID, rule alarm.Rule) rulePreview {
+func (s *server) previewOf(r *http.Request, actor iam.Actor, org records.Org, rule alarm.Rule) rulePreview {
 	var err error
 	if r.PostForm.Has("channel") {
 		rule, err = s.postedRule(r, actor, org)
 	}
-	audience, failure := s.alarms.AudienceOf(r.Context(), actor, org, rule)
+	audience, failure := s.audienceOf(r.Context(), actor, org.ID, rule)
 	if err != nil {
 		return rulePreview{noPreview(err), audience}
 	}
@@ -43,13 +45,31 @@ func (s *server) previewOf(r *http.Request, actor iam.Actor, org auth.OrgID, rul
 		return rulePreview{noPreview(failure), audience}
 	}
 	if rule.Channel == "" || !rule.HasCondition() {
-		return rulePreview{"With a channel and a condition, you see here how often the rule would have fired in the last week.", audience}
+		return rulePreview{"Choose a channel and a value to see how often the rule would have fired in the last week.", audience}
 	}
-	preview, err := s.alarms.Preview(r.Context(), actor, org, rule)
+	rule.Policy = alarm.Policy{Hours: rule.Hours} // its addresses may be no contacts yet
+	preview, err := s.alarms.Preview(r.Context(), actor, org.ID, rule)
 	if err != nil {
 		return rulePreview{noPreview(err), audience}
 	}
 	return rulePreview{describePreview(preview), audience}
+}
+
+// audienceOf returns whom a rule would tell, including the addresses that become contacts when it is saved.
+func (s *server) audienceOf(ctx context.Context, actor iam.Actor, org auth.OrgID, rule alarm.Rule) (alarm.Audience, error) {
+	audience, err := s.alarms.AudienceOf(ctx, actor, org, rule)
+	if err != nil {
+		return audience, err
+	}
+	book, err := s.addressBook(ctx, actor, org)
+	if added := book.newAddresses(rule.Policy); len(added) > 0 {
+		audience.Told = append(added, audience.Told...)
+		audience.Warning = "unless it is a member's, a new address first gets an e-mail that asks to confirm it"
+		if !s.registry.People.SendsMail() {
+			audience.Warning = "this server sends no e-mail until its administrator sets up a mail server"
+		}
+	}
+	return audience, err
 }
 
 func noPreview(err error) string {

@@ -16,22 +16,26 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 )
 
-// policyFields returns a rule's fields for whom it tells. They are numbered from 1, and end with empty ones to add more.
-func policyFields(p alarm.Policy) (notify, escalate []input) {
-	for i, name := range slices.Concat(p.Notify, make([]string, 2)) {
-		in := input{Name: fmt.Sprint("notify", i+1), Label: fmt.Sprint("Contact ", i+1), Value: name, List: "contacts", Optional: true}
-		notify = append(notify, in)
+// escalationFields returns the fields for all but the first whom a rule tells. They are numbered, and end with empty ones to add more.
+func escalationFields(p alarm.Policy) (form []input) {
+	for i, name := range slices.Concat(p.Notify[min(1, len(p.Notify)):], make([]string, 1)) {
+		n := strconv.Itoa(i + 2)
+		form = append(form, input{Name: "notify" + n, Label: "Person " + n + " to tell at once", Value: name, List: "contacts", Optional: true})
 	}
 	for i, step := range slices.Concat(p.Escalate, make([]alarm.Step, 2)) {
 		n := strconv.Itoa(i + 1)
-		escalate = append(escalate,
-			input{Name: "after" + n, Label: "Step " + n + " after", Type: "duration", Value: formDuration(step.After), Optional: true},
-			input{Name: "escalate" + n, Label: "Step " + n + " contact", Value: step.Contact, List: "contacts", Optional: true})
+		after := input{Name: "after" + n, Label: "Step " + n + " after", Type: "duration", Value: formDuration(step.After), Optional: true}
+		contact := input{Name: "escalate" + n, Label: "Step " + n + " contact", Value: step.Contact, List: "contacts", Optional: true}
+		if i == 0 {
+			after.Hint = "The time since the alarm began, such as 15 min."
+			contact.Hint = "This person is told if nobody has acknowledged the alarm by then. The last step repeats."
+		}
+		form = append(form, after, contact)
 	}
-	return append(notify, hoursInput("Active hours", p.Hours)), escalate
+	return folded(form...)
 }
 
-// postedPolicy reads the policyFields.
+// postedPolicy reads the fields for whom a rule tells, and when.
 func postedPolicy(r *http.Request) (alarm.Policy, error) {
 	p := alarm.Policy{Hours: posted(r, "hours")}
 	for i := 1; r.PostForm.Has(fmt.Sprint("notify", i)); i++ {
@@ -83,10 +87,13 @@ func (s *server) explainAlarm(w http.ResponseWriter, r *http.Request, actor iam.
 	}
 	p := explainPage{frame: f, Form: []input{
 		{Name: "rule", Label: "Rule", Value: rule, Choices: rules},
-		{Name: "device", Label: "Device", Value: device, Hint: sourceHint},
+		oneSource.input("Device", device),
 	}}
 	if device != "" {
-		p.Explanation, err = s.alarms.Explain(r.Context(), actor, f.Org.ID, rule, device)
+		chosen, err := s.deviceFinder(actor, f.Org).read(r.Context(), oneSource, device, deviceChoice{})
+		if err == nil {
+			p.Explanation, err = s.alarms.Explain(r.Context(), actor, f.Org.ID, rule, chosen.Device())
+		}
 		if err := p.refused(err); err != nil {
 			return err
 		}
@@ -94,15 +101,17 @@ func (s *server) explainAlarm(w http.ResponseWriter, r *http.Request, actor iam.
 	return s.render(w, r, p.status(), "alarm_explain.html", p)
 }
 
-const sourceHint = "Its id, TYPE:ID, or a topic"
+var (
+	oneSource    = deviceField{Name: "device", Devices: 1, Topics: true}
+	mutedDevices = deviceField{Name: "device", Devices: 1, Groups: 1, All: true, Topics: true}
+)
 
 // A mutesPage lists the mutes, and adds one. Links to it fill in the device and the rule.
 type mutesPage struct {
 	frame
 	said
-	Mutes  []alarm.Mute
-	Form   []input
-	Groups []string // to propose
+	Mutes []alarm.Mute
+	Form  []input
 }
 
 func (s *server) showMutes(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
@@ -113,18 +122,14 @@ func (s *server) showMutes(w http.ResponseWriter, r *http.Request, actor iam.Act
 	if p.Mutes, err = s.alarms.Mutes(r.Context(), actor, p.Org.ID); err != nil {
 		return err
 	}
-	if p.Groups, err = s.ownGroups(r, actor, p.Org.ID); optional(err) != nil {
-		return err
-	}
 	rules, err := s.ruleChoices(r.Context(), actor, p.Org.ID)
 	if err != nil {
 		return err
 	}
 	p.Form = []input{
-		{Name: "device", Label: "Device", Value: r.FormValue("device"), Hint: sourceHint, Optional: true},
-		{Name: "group", Label: "Group", Hint: "Instead of a device", List: "groups", Optional: true},
+		mutedDevices.optional("Devices", r.FormValue("device"), allDevices),
 		{Name: "rule", Label: "Rule", Value: r.FormValue("rule"), Choices: slices.Insert(rules, 0, choice{"", "All rules"})},
-		{Name: "for", Label: "Duration", Type: "duration", Value: "1 h", Hint: "A time in min, h or days"},
+		{Name: "for", Label: "Duration", Type: "duration", Value: "1 h", Hint: "Write a time such as 30 min, 2 h or 3 days."},
 		{Name: "comment", Label: "Comment", Max: 500, Optional: true},
 	}
 	return s.render(w, r, p.status(), "mutes.html", p)
@@ -138,7 +143,11 @@ func (s *server) changeMutes(r *http.Request, actor iam.Actor, org auth.OrgID) e
 	if err != nil {
 		return err
 	}
-	m := alarm.Mute{Rule: r.PostFormValue("rule"), Source: posted(r, "device"), Group: posted(r, "group"),
+	chosen, err := s.postedDevices(r, actor, mutedDevices)
+	if err != nil {
+		return err
+	}
+	m := alarm.Mute{Rule: r.PostFormValue("rule"), Source: chosen.Device(), Group: chosen.Group(),
 		Until: time.Now().Add(length), Comment: posted(r, "comment")}
 	_, err = s.alarms.Mute(r.Context(), actor, org, m)
 	return err

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/selector"
@@ -22,41 +23,25 @@ import (
 
 // A ruleForm defines an alarm rule. Its Form is empty for somebody who may not.
 type ruleForm struct {
-	Form      []input
-	Channels  []choice // to propose, like the next three
-	Types     []string
-	Groups    []string
-	Contacts  []*alert.Recipient
-	Recording bool // the history, which rules watch, is on
-	Preview   rulePreview
-	policy    alarm.Policy
+	Form       []input  // the sentence, the name, and the folded settings
+	Escalation []input  // more people, and the steps
+	Channels   []choice // to propose
+	People     addressBook
+	Recording  bool // the history, which rules watch, is on
+	Preview    rulePreview
 
 	// These also serve those who get no form.
 	Labels    alarm.Labels
 	SendsMail bool
 }
 
-// A formSection is some fields of a form under a heading.
-type formSection struct {
-	Heading string
-	Hint    string
-	Inputs  []input
+// Field returns the field of the form that has this name.
+func (f ruleForm) Field(name string) input {
+	return f.Form[slices.IndexFunc(f.Form, func(in input) bool { return in.Name == name })]
 }
 
-// Sections returns the form's fields in the order in which people think of them.
-func (f ruleForm) Sections() []formSection {
-	named := func(names ...string) []input {
-		return slices.DeleteFunc(slices.Clone(f.Form), func(in input) bool { return !slices.Contains(names, in.Name) })
-	}
-	notify, escalate := policyFields(f.policy)
-	return []formSection{
-		{"What to watch", "", named("channel", "device", "type", "group", "where")},
-		{"When it is an alarm", "Fill in one of these, or Above and Below for a range.", named("above", "below", "equals", "rate", "silent")},
-		{"How to raise it", "", named("name", "severity", "delay", "hysteresis")},
-		{"Whom to notify", "Name no contact to notify all that have chosen such alarms. Saving adds fields for more.", notify},
-		{"If nobody acknowledges", "Each step tells a contact some time after the alarm began, such as 15 min. The last step repeats.", escalate},
-	}
-}
+// ruleDevices is the field for the devices of a rule.
+var ruleDevices = deviceField{Name: "devices", Devices: 1, Groups: 1, Type: true, All: true, Topics: true}
 
 func formNumber(v *float64) string {
 	if v == nil {
@@ -106,26 +91,20 @@ func (s *server) ruleForm(r *http.Request, actor iam.Actor, f frame, rule alarm.
 	if rule.Channel == "" && len(names) == 1 {
 		rule.Channel = names[0]
 	}
-	if x.Types, err = s.typesInUse(r, actor, f, reader); err != nil {
+	if x.People, err = s.addressBook(ctx, actor, f.Org.ID); err != nil {
 		return x, err
 	}
-	if x.Groups, err = s.ownGroups(r, actor, f.Org.ID); err != nil {
-		return x, err
-	}
-	if f.MayForAll("alert:read") {
-		if x.Contacts, err = s.alerts.Recipients(ctx, f.Org.ID); err != nil {
-			return x, err
-		}
-	}
-	x.policy = rule.Policy
-	x.Preview = s.previewOf(r, actor, f.Org.ID, rule)
+	x.Preview = s.previewOf(r, actor, f.Org, rule)
 	// The field has the label, if saving the form turns that into the same channel again.
 	labelled := rule
 	labelled.Channel, _ = x.Labels.Of(rule)
 	if meant, err := s.alarms.ChannelFor(ctx, actor, f.Org.ID, labelled); err == nil && meant == rule.Channel {
 		rule = labelled
 	}
-	x.Form = refill(r, ruleFields(rule, reader.Table.HasDevices())...)
+	chosen := s.deviceFinder(actor, f.Org).text(ctx, ruleDevices, newDeviceChoice(rule.Source, rule.Group, rule.Type))
+	rule.Policy = renamed(rule.Policy, x.People.textFor)
+	x.Form = refill(r, ruleFields(rule, chosen, reader.Table.HasDevices())...)
+	x.Escalation = refill(r, escalationFields(rule.Policy)...)
 	return x, nil
 }
 
@@ -160,36 +139,46 @@ func channelChoices(names []string, labels alarm.Labels, rule alarm.Rule) (all [
 	return all
 }
 
-func ruleFields(rule alarm.Rule, hasDevices bool) (form []input) {
-	if rule.Name == "" {
-		form = []input{{Name: "name", Label: "Name", Max: 80, Example: "Too warm"}}
+func ruleFields(rule alarm.Rule, chosen string, hasDevices bool) []input {
+	devices := ruleDevices.optional("Devices", chosen, allDevices)
+	if !hasDevices {
+		devices = input{Name: ruleDevices.Name, Label: "Topic", Called: "device", Value: chosen, Max: 200, Optional: true, Placeholder: "all topics"}
 	}
-	form = append(form,
-		input{Name: "channel", Label: "Channel", Value: rule.Channel, Hint: "Pick one, or type its label or name", Max: 200, List: "channels"},
-		input{Name: "severity", Label: "Severity", Value: string(rule.Severity), Choices: []choice{{"medium", "Medium"}, {"high", "High"}, {"low", "Low"}}})
-	if hasDevices {
-		form = append(form,
-			input{Name: "device", Label: "Device", Value: rule.Source, Hint: "Leave empty for all devices", Max: 200, Optional: true},
-			input{Name: "type", Label: "Device type", Value: rule.Type, Hint: "Instead of a device", Max: 200, List: "types", Optional: true},
-			input{Name: "group", Label: "Group", Value: rule.Group, Hint: "Instead of a device or a type", Max: 200, List: "groups", Optional: true},
-			input{Name: "where", Label: "Where", Value: rule.Where, Example: `metadata.region = "north"`, Optional: true})
-	} else {
-		form = append(form, input{Name: "device", Label: "Topic", Value: rule.Source, Hint: "Leave empty for all topics", Max: 200, Optional: true})
+	is, value := comparisonOf(rule)
+	form := []input{
+		{Name: "channel", Label: "Channel", Value: rule.Channel, Placeholder: "channel", Max: 200, List: "channels"},
+		devices,
+		{Name: "is", Label: "Comparison", Value: is, Choices: comparisons},
+		{Name: "value", Label: "Value", Called: "above,below,equals,rate,silent", Value: value, Max: 100, Placeholder: "value",
+			Hint: "Write a range as 2 to 8, and a time as 10 min", Example: "-15.5"},
+		{Name: "notify1", Label: "Person or address", Called: "notify", Value: cmp.Or(rule.Notify...), List: "contacts", Optional: true,
+			Placeholder: "contact, member or e-mail address", Hint: "Leave this empty to tell every contact that gets alarms of this severity."},
+	}
+	if rule.Name == "" {
+		form = append(form, input{Name: "name", Label: "Name", Max: 80, Optional: true, Hint: "People see it in their messages", Example: "Too warm"})
 	}
 	var hysteresis *float64
 	if rule.Hysteresis != 0 {
 		hysteresis = &rule.Hysteresis
 	}
-	return append(form,
-		input{Name: "above", Label: "Above", Type: "number", Value: formNumber(rule.Above), Example: "-15.5", Optional: true},
-		input{Name: "below", Label: "Below", Type: "number", Value: formNumber(rule.Below), Optional: true},
-		input{Name: "equals", Label: "Equals", Value: rule.Equals, Hint: "A text, a number, true or false", Max: 100, Optional: true},
-		input{Name: "rate", Label: "Change per minute", Type: "number", Value: formNumber(rule.Rate), Optional: true},
-		input{Name: "silent", Label: "Silent for", Type: "duration", Value: formDuration(rule.Silent), Hint: "A time in min, h or days", Optional: true},
-		input{Name: "delay", Label: "Delay", Type: "duration", Value: formDuration(rule.For), Hint: "How long it must last", Example: "10 min", Optional: true},
-		input{Name: "hysteresis", Label: "Hysteresis", Type: "number", Value: formNumber(hysteresis), Optional: true,
-			Hint: "How far it must come back to clear"},
-	)
+	more := []input{
+		{Name: "severity", Label: "Severity", Value: string(rule.Severity), Choices: []choice{{"medium", "Medium"}, {"high", "High"}, {"low", "Low"}}},
+		{Name: "delay", Label: "Delay", Type: "duration", Value: formDuration(rule.For), Optional: true,
+			Hint: "The alarm is raised only if the condition lasts this long", Example: "10 min"},
+		{Name: "hysteresis", Label: "Hysteresis", Type: "number", Value: formNumber(hysteresis), Optional: true,
+			Hint: "The alarm ends only when the value is back inside the limit by this much."},
+		hoursInput("Active hours", rule.Hours),
+	}
+	if hasDevices {
+		more = append(more, conditionInput(rule.Where))
+	}
+	return append(form, folded(more...)...)
+}
+
+// conditionInput is the field that narrows down the devices of a deviceField.
+func conditionInput(where string) input {
+	return input{Name: "where", Label: "Device condition", Value: where, Max: selector.MaxLength, Optional: true, Folded: true,
+		Hint: "Only devices that meet this condition are included", Example: `metadata.region = "north"`}
 }
 
 // afterSaving returns the page that follows a saved rule: its own, if there is a warning to read.
@@ -233,15 +222,18 @@ func (s *server) showRule(w http.ResponseWriter, r *http.Request, actor iam.Acto
 
 func (s *server) changeRule(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	r = collectWarnings(r)
-	typed, err := s.postedRule(r, actor, org.ID)
+	ctx := r.Context()
+	typed, err := s.postedRule(r, actor, org)
 	if err != nil {
 		return showRefusal(w, r, actor, err, s.showRule, said{})
 	}
-	saved, err := s.alarms.Update(r.Context(), actor, org.ID, r.PostFormValue("name"), func(rule *alarm.Rule) {
-		if !r.PostForm.Has("hours") { // the form was opened before it had a policy's fields
-			typed.Policy = rule.Policy
-		}
-		*rule = typed
+	saved, err := s.saveWithContacts(ctx, actor, org.ID, typed, func(typed alarm.Rule) (alarm.Rule, error) {
+		return s.alarms.Update(ctx, actor, org.ID, r.PostFormValue("name"), func(rule *alarm.Rule) {
+			if !r.PostForm.Has("hours") { // the form was opened before it had a policy's fields
+				typed.Policy = rule.Policy
+			}
+			*rule = typed
+		})
 	})
 	if err != nil {
 		return showRefusal(w, r, actor, err, s.showRule, said{})
@@ -249,33 +241,66 @@ func (s *server) changeRule(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	return s.warnAndRedirect(w, r, actor, afterSaving(org.ID, saved))
 }
 
-// postedRule reads the form, in which the channel may be a label.
-func (s *server) postedRule(r *http.Request, actor iam.Actor, org auth.OrgID) (rule alarm.Rule, err error) {
+// createRule saves the posted rule. One without a name is called after its condition.
+func (s *server) createRule(r *http.Request, actor iam.Actor, org records.Org) (alarm.Rule, error) {
+	rule, err := s.postedRule(r, actor, org)
+	if err != nil {
+		return rule, err
+	}
+	if rule.Name == "" && !rule.HasCondition() {
+		return rule, errs.E(errs.Invalid, "value is missing")
+	}
+	if rule.Name == "" {
+		rule.Name = safetext.Chars(rule.PublicCondition(), 80)
+	}
+	return s.saveWithContacts(r.Context(), actor, org.ID, rule, func(rule alarm.Rule) (alarm.Rule, error) {
+		return s.alarms.Create(r.Context(), actor, org.ID, rule)
+	})
+}
+
+// storedSource returns the device of the rule that the form edits, which may have been deleted since.
+func (s *server) storedSource(r *http.Request, actor iam.Actor, org auth.OrgID) (deviceChoice, error) {
+	if !strings.Contains(posted(r, ruleDevices.Name)+posted(r, "device"), ":") {
+		return deviceChoice{}, nil // the form shows such a device with its type
+	}
+	rules, err := s.alarms.Rules(r.Context(), actor, org)
+	for _, rule := range rules {
+		if rule.Name == r.PostFormValue("name") {
+			return newDeviceChoice(rule.Source, "", ""), nil
+		}
+	}
+	return deviceChoice{}, optional(err)
+}
+
+// postedRule reads the form, in which the channel may be a label. The policy may have addresses that are no contacts yet.
+func (s *server) postedRule(r *http.Request, actor iam.Actor, org records.Org) (rule alarm.Rule, err error) {
+	ctx := r.Context()
+	stored, err := s.storedSource(r, actor, org.ID)
+	if err != nil {
+		return rule, err
+	}
+	book, err := s.addressBook(ctx, actor, org.ID)
+	if err != nil {
+		return rule, err
+	}
+	chosen, err := s.deviceFinder(actor, org).posted(r, ruleDevices, stored)
+	if err != nil && errs.CodeOf(err) != errs.Invalid {
+		return rule, err
+	}
 	var mistakes iam.Mistakes
-	text := func(field string) string { return posted(r, field) }
-	number := func(field string) *float64 {
-		if text(field) == "" {
-			return nil
-		}
-		v, err := typedNumber(field, text(field))
-		mistakes.Add(err)
-		return &v
-	}
-	length := func(field string) time.Duration {
-		d, err := typedDuration(field, text(field))
-		if d%time.Second != 0 {
-			err = errs.E(errs.Invalid, "%s must be a time in whole seconds", field)
-		}
-		mistakes.Add(err)
-		return d
-	}
-	rule = alarm.Rule{Name: text("name"), Channel: text("channel"), Source: text("device"), Type: text("type"), Group: text("group"),
-		Where: text("where"), Equals: text("equals"), Severity: alert.Severity(text("severity")),
-		Above: number("above"), Below: number("below"), Rate: number("rate"), Silent: length("silent"), For: length("delay"),
-		Hysteresis: *cmp.Or(number("hysteresis"), new(0.0))}
-	rule.Policy, err = postedPolicy(r)
 	mistakes.Add(err)
-	rule.Channel, err = s.alarms.ChannelFor(r.Context(), actor, org, rule)
+	rule = alarm.Rule{Name: posted(r, "name"), Channel: posted(r, "channel"), Source: chosen.Device(), Type: chosen.Type, Group: chosen.Group(),
+		Where: posted(r, "where"), Severity: alert.Severity(posted(r, "severity"))}
+	mistakes.Add(postedComparison(r, &rule))
+	rule.For, err = typedSeconds("delay", posted(r, "delay"))
+	mistakes.Add(err)
+	hysteresis, err := optionalNumber("hysteresis", posted(r, "hysteresis"))
+	mistakes.Add(err)
+	rule.Hysteresis = *cmp.Or(hysteresis, new(0.0))
+	policy, err := postedPolicy(r)
+	mistakes.Add(err)
+	rule.Policy = renamed(policy, book.nameFor)
+	rule.Channel, err = s.alarms.ChannelFor(ctx, actor, org.ID, rule)
 	if err != nil && errs.CodeOf(err) != errs.Invalid {
 		return rule, err
 	}

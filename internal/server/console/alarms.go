@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -40,11 +41,20 @@ type alarmsPage struct {
 	CSV    csvForm
 	Rules  []alarm.Rule
 
-	Unfinished alarm.Acknowledgement // fills in the form, to go on with it
+	Unfinished        alarm.Acknowledgement // fills in the form, to go on with it
+	UnfinishedDevices string
 
 	Mutes         []alarm.Mute
 	Mine          *subscriptionForm    // only for somebody who is limited to groups
 	Notifications []alarm.Notification // of the one alarm
+}
+
+// acknowledgedDevices is the field that narrows down "Acknowledge all".
+var acknowledgedDevices = deviceField{Name: "only_devices", Devices: maxNamed, Groups: 1, Type: true, All: true}
+
+// AcknowledgedDevices returns that field.
+func (p alarmsPage) AcknowledgedDevices() input {
+	return acknowledgedDevices.optional("Devices", p.UnfinishedDevices, allDevices)
 }
 
 // ReachesNobody reports whether there are rules, and none of them has an audience.
@@ -125,16 +135,14 @@ func (s *server) changeAlarms(w http.ResponseWriter, r *http.Request, actor iam.
 			back = pageOf("/alarms", org.ID, "after", after, "done", "saved")
 		}
 	case "acknowledge-all":
-		return s.acknowledgeAlarms(w, r, actor, org.ID)
+		return s.acknowledgeAlarms(w, r, actor, org)
 	case "preview":
 		return s.previewRule(w, r, actor)
 	case "delete":
 		back, err = pageOf("/alarms", org.ID, "done", "deleted"), s.alarms.Delete(ctx, actor, org.ID, r.PostFormValue("rule"))
 	default:
 		var rule alarm.Rule
-		if rule, err = s.postedRule(r, actor, org.ID); err == nil {
-			rule, err = s.alarms.Create(ctx, actor, org.ID, rule)
-		}
+		rule, err = s.createRule(r, actor, org)
 		back = afterSaving(org.ID, rule)
 	}
 	if err != nil {
@@ -144,12 +152,17 @@ func (s *server) changeAlarms(w http.ResponseWriter, r *http.Request, actor iam.
 }
 
 // acknowledgeAlarms acknowledges as many alarms of a rule as one request has time for, and says how far it came.
-func (s *server) acknowledgeAlarms(w http.ResponseWriter, r *http.Request, actor iam.Actor, org auth.OrgID) error {
-	chosen := selector.Selector{Type: r.PostFormValue("only_type"), Group: r.PostFormValue("only_group"), Where: r.PostFormValue("only_where")}
+func (s *server) acknowledgeAlarms(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
+	only, err := s.deviceFinder(actor, org).read(r.Context(), acknowledgedDevices, posted(r, acknowledgedDevices.Name), deviceChoice{})
+	if err != nil {
+		return showRefusal(w, r, actor, err, s.showAlarms, alarmsPage{})
+	}
+	chosen := selector.Selector{Devices: records.SplitNames(only.Devices), Type: cmp.Or(only.Type, posted(r, "only_type")),
+		Group: cmp.Or(only.Group(), posted(r, "only_group")), Where: r.PostFormValue("only_where")}
 	x := alarm.Acknowledgement{Rule: r.PostFormValue("rule"), Devices: chosen, Comment: r.PostFormValue("comment")}
 	var total int64
 	for began := time.Now(); time.Since(began) < acknowledgeTime; {
-		count, next, err := s.alarms.AcknowledgeAll(r.Context(), actor, org, x)
+		count, next, err := s.alarms.AcknowledgeAll(r.Context(), actor, org.ID, x)
 		if err != nil {
 			return showRefusal(w, r, actor, err, s.showAlarms, alarmsPage{})
 		}
@@ -162,7 +175,7 @@ func (s *server) acknowledgeAlarms(w http.ResponseWriter, r *http.Request, actor
 	p := alarmsPage{said: said{Done: fmt.Sprintf("Alarms acknowledged: %d.", total)}}
 	if x.After != "" {
 		p.Done += " There was no time for the rest; choose Acknowledge all again."
-		p.Unfinished = x
+		p.Unfinished, p.UnfinishedDevices = x, posted(r, acknowledgedDevices.Name)
 	}
 	return s.showAlarms(w, r, actor, p)
 }

@@ -48,11 +48,12 @@ func TestAlarmPages(t *testing.T) {
 	const name = "<b>Warm/../1"
 	form := url.Values{"org": {org}, "name": {name}, "channel": {"celcius"}, "above": {"8"}, "type": {"sensor"}, "delay": {""}}
 	next := f.post(t, "/alarms", form).is(t, http.StatusSeeOther).header.Get("Location")
-	get(next).says(t, "did you mean &#34;celsius&#34;?").says(t, `value="sensor"`)
+	get(next).says(t, "did you mean &#34;celsius&#34;?").says(t, `value="type sensor"`)
 	form.Set("channel", "celsius")
 	form.Set("equals", "ON")
-	f.post(t, "/alarm-rule", form).is(t, http.StatusUnprocessableEntity).says(t, "Give one condition").says(t, `value="ON"`)
+	f.post(t, "/alarm-rule", form).is(t, http.StatusUnprocessableEntity).says(t, "Give one condition")
 	form.Del("equals")
+	f.postQuery(t, "/alarm-rule", "name="+name+"&channel=celsius&is=equals&value=ON&hysteresis=1").is(t, 422).says(t, `value="ON"`)
 	f.post(t, "/alarm-rule", form).is(t, http.StatusSeeOther)
 
 	all, _, err := f.alarms.List(t.Context(), f.admin, f.first.Org.ID, alarm.Filter{}, iam.Page{Limit: 10})

@@ -59,8 +59,7 @@ func (s *server) renderArtifacts(w http.ResponseWriter, r *http.Request, actor i
 		input{Name: "names", Label: "Artifacts", Example: "pump-*@2.*", Optional: true},
 		input{Name: "downloads", Label: "Downloads", Type: "whole", Optional: true}, input{Name: "until", Label: "Last day", Type: "date", Optional: true})
 	p.GatewayForm = refill(r, input{Name: "gateway_label", Label: "Purpose", Max: 100, Optional: true},
-		input{Name: "group", Label: "Only for this group", Max: 200, Optional: true},
-		input{Name: "type", Label: "Only for this device type", Max: 100, Optional: true},
+		gatewayTokenDevices.optional("Devices", "", allDevices),
 		input{Name: "gateway_until", Label: "Valid until", Type: "date", Optional: true})
 	return s.render(w, r, p.status(), "artifacts.html", p)
 }
@@ -90,9 +89,16 @@ func (p artifactsPage) Quarantine(x artifact.Artifact) (confirm, error) {
 	return c, err
 }
 
-func postedTerms(r *http.Request) (t artifact.TokenTerms, err error) {
+// gatewayTokenDevices is the field for the devices that may use a gateway token.
+var gatewayTokenDevices = deviceField{Name: "devices", Groups: 1, Type: true, All: true}
+
+func (s *server) postedTerms(r *http.Request, actor iam.Actor) (t artifact.TokenTerms, err error) {
+	chosen, err := s.postedDevices(r, actor, gatewayTokenDevices)
+	if err != nil {
+		return t, err
+	}
 	t.Label, t.Names = cmp.Or(posted(r, "label"), posted(r, "gateway_label")), posted(r, "names")
-	t.Gateway, t.Group, t.DeviceType = posted(r, "gateway") != "", posted(r, "group"), posted(r, "type")
+	t.Gateway, t.Group, t.DeviceType = posted(r, "gateway") != "", chosen.Group(), chosen.Type
 	if text := posted(r, "downloads"); text != "" {
 		downloads, err := typedInt("downloads", text)
 		t.MaxDownloads = int64(downloads)
@@ -112,7 +118,7 @@ func postedTerms(r *http.Request) (t artifact.TokenTerms, err error) {
 
 func (s *server) createDownloadToken(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
 	var p artifactsPage
-	terms, err := postedTerms(r)
+	terms, err := s.postedTerms(r, actor)
 	if err == nil {
 		_, token, failed := s.Artifacts.CreateToken(r.Context(), actor, f.Org.ID, terms)
 		err = failed

@@ -136,7 +136,7 @@ func (s *server) setAuthority(r *http.Request, actor iam.Actor, org auth.OrgID, 
 func (p authoritiesPage) Revocation() []input {
 	return []input{
 		{Name: "by", Label: "Revoke by", Choices: []choice{{"serial", "serial number"}, {"device", "device"}, {"user", "MQTT user"}}},
-		{Name: "which", Label: "Serial number, TYPE:ID or user name", Max: 256, Hint: "Connections end at once. This cannot be undone."},
+		{Name: "which", Label: "Serial number, device or user name", Max: 256, Hint: "Connections end at once. This cannot be undone."},
 		{Name: "reason", Label: "Reason", Choices: []choice{{"key-compromise", "the key has leaked"}, {"superseded", "replaced"}, {"cessation", "retired"}}},
 	}
 }
@@ -148,12 +148,19 @@ func (s *server) revokeCertificates(r *http.Request, actor iam.Actor, org auth.O
 	case "serial":
 		v.Serial = which
 	case "device":
+		if !strings.Contains(which, ":") { // a deleted device has to be named with its type
+			full, err := s.namedDevice(r, actor, org, "which")
+			if err != nil {
+				return err
+			}
+			which = full
+		}
 		v.Type, v.Device, _ = strings.Cut(which, ":")
 	case "user":
 		v.User = which
 	}
 	if v.Serial+v.Device+v.User == "" { // it would cover a whole type, or everybody
-		return errs.E(errs.Invalid, "name a serial number, a device as TYPE:ID, or an MQTT user")
+		return errs.E(errs.Invalid, "name a serial number, a device, or an MQTT user")
 	}
 	hit, err := s.registry.Certificates.Revoke(r.Context(), actor, v)
 	if err == nil && hit.Certificates == 0 {

@@ -67,7 +67,7 @@ func TestBringAuthority(t *testing.T) {
 	f.do(t, "GET", at).is(t, 200).says(t, ">disabled<")
 	change("on", id[1]).is(t, http.StatusSeeOther)
 	change("delete", id[1]).is(t, http.StatusSeeOther)
-	f.do(t, "GET", at).is(t, 200).says(t, "None. If your devices")
+	f.do(t, "GET", at).is(t, 200).says(t, "No authority of your own yet")
 	change("delete", id[1]).is(t, http.StatusUnprocessableEntity)
 	change("anything", "").is(t, http.StatusNotFound)
 }

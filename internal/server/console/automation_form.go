@@ -14,7 +14,7 @@ import (
 	weekly "github.com/keepmq/keepmq/internal/base/hours"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
@@ -23,34 +23,33 @@ import (
 var (
 	automationTriggers = []choice{
 		{"days", "On days of the week"}, {"monthly", "Monthly"}, {"once", "Once"},
-		{"on_alarm", "An alarm is raised"}, {"on_clear", "An alarm clears"}, {"cron", "Cron"},
+		{"on_alarm", "When an alarm is raised"}, {"on_clear", "When an alarm clears"}, {"cron", "By a cron expression"},
 	}
 	automationActions = []choice{{"command", "Send a command"}, {"state", "Set desired state"}, {"report", "Mail a report"}}
 	actionPermissions = map[string]string{"command": "command:publish", "state": "device:manage", "report": "event:receive"}
 )
 
-// An automationForm creates or changes an automation. It has only the fields of one kind of trigger and action.
+// automationDevices is the field for the devices that an automation acts on.
+var automationDevices = deviceField{Name: "devices", Devices: maxNamed, Groups: 1, Type: true}
+
+// The kinds that share fields, as values of input.When and input.Does.
+const (
+	atTimeOfDay = "days monthly once"
+	onSchedule  = atTimeOfDay + " cron"
+	onDevices   = "command state"
+)
+
+// An automationForm creates or changes an automation. It has the fields of all kinds of triggers and actions.
+// Those of the chosen kinds are shown (see assets/people.css) and saved.
 type automationForm struct {
 	frame
 	said
 	Automation automation.Automation // zero for a new one
 	Posted     bool                  // it comes back refused, with what was typed
 
-	When, Action         string
-	WhenTabs, ActionTabs []tab
-
-	Name                        input
+	Name, When, Does            input
 	TriggerFields, ActionFields []input
-	MoreFields                  []input // folded away unless one has a value
 	Days, Contacts              []tick
-}
-
-// OnAlarm reports whether the trigger is an alarm.
-func (p automationForm) OnAlarm() bool { return strings.HasPrefix(p.When, "on_") }
-
-// Unfolded reports whether MoreFields are shown at first.
-func (p automationForm) Unfolded() bool {
-	return p.Posted || slices.ContainsFunc(p.MoreFields, func(in input) bool { return in.Value != "" })
 }
 
 // chosenKind returns the kind that was asked for, or else that of an automation, or else the first.
@@ -81,22 +80,13 @@ func (s *server) showAutomationForm(w http.ResponseWriter, r *http.Request, acto
 		return errs.E(errs.Denied, "Your role does not allow you to have automations.")
 	}
 	d := p.Automation.Definition
-	p.When, p.Action = chosenKind(automationTriggers, r.FormValue("when"), d), chosenKind(actions, r.FormValue("does"), d)
-	tabFor := func(words, when, action string) tab {
-		return tab{words, pageOf("/automations/form", p.Org.ID, "id", p.Automation.ID, "when", when, "does", action), when == p.When && action == p.Action}
-	}
-	for _, kind := range automationTriggers {
-		p.WhenTabs = append(p.WhenTabs, tabFor(kind.Words, kind.Value, p.Action))
-	}
-	for _, kind := range actions {
-		p.ActionTabs = append(p.ActionTabs, tabFor(kind.Words, p.When, kind.Value))
-	}
 	p.Name = input{Name: "name", Label: "Name", Value: d.Name, Max: 60}
-	addAction := s.addDeviceActionFields
-	if p.Action == "report" {
-		addAction = s.addReportFields
-	}
-	if err := addAction(r, actor, &p); err != nil {
+	p.When = input{Name: "when", Label: "When", Value: chosenKind(automationTriggers, r.FormValue("when"), d), Choices: automationTriggers}
+	p.Does = input{Name: "does", Label: "Action", Value: chosenKind(actions, r.FormValue("does"), d), Choices: actions}
+	chosen := newDeviceChoice("", d.Group, d.Type)
+	chosen.Devices = d.Devices
+	p.ActionFields = deviceActionFields(d, s.deviceFinder(actor, p.Org).text(r.Context(), automationDevices, chosen))
+	if err := s.addReportFields(r, actor, &p); err != nil {
 		return err
 	}
 	if err := s.addTriggerFields(r, actor, &p); err != nil {
@@ -121,7 +111,7 @@ func withChoices(in input, choices []choice) input {
 }
 
 func secondsField(name, label string, seconds int64, hint string) input {
-	in := input{Name: name, Label: label, Type: "duration", Optional: true, Hint: hint}
+	in := input{Name: name, Label: label, Type: "duration", Optional: true, Folded: true, Hint: hint}
 	if seconds != 0 {
 		in.Value = formDuration(time.Duration(seconds) * time.Second)
 	}
@@ -130,65 +120,53 @@ func secondsField(name, label string, seconds int64, hint string) input {
 
 func (s *server) addTriggerFields(r *http.Request, actor iam.Actor, p *automationForm) error {
 	d := p.Automation.Definition
-	at := input{Name: "at", Label: "Time", Type: "time"}
+	at := input{Name: "at", Label: "Time", Type: "time", When: atTimeOfDay}
 	if clock, err := time.Parse("15:04", d.At); err == nil {
 		at.Value = clock.Format("15:04") // a browser takes no 6:00
 	}
-	p.MoreFields = append(p.MoreFields, secondsField("grace", "Grace", d.GraceSeconds, "How late a run may start: 15 min if empty, or a day for a report."))
-	switch p.When {
-	case "days":
-		p.TriggerFields = []input{at}
-		chosen, _ := weekly.ParseDays(d.Days)
-		for i := range 7 {
-			day := time.Weekday((i + 1) % 7)
-			p.Days = append(p.Days, tick{"days", strings.ToLower(day.String()[:3]), day.String(), chosen[day]})
-		}
-	case "monthly":
-		day := input{Name: "monthly", Label: "Day of the month", Type: "whole", Value: strconv.Itoa(max(d.Monthly, 1)),
-			Hint: "A shorter month uses its last day."}
-		p.TriggerFields = []input{day, at}
-	case "once":
-		p.TriggerFields = []input{{Name: "once", Label: "Date", Type: "date", Value: d.Once}, at}
-	case "cron":
-		p.TriggerFields = []input{{Name: "cron", Label: "Cron expression", Value: d.Cron, Example: "0 6-20 * * mon-fri"}}
-	default:
-		rules, err := s.ruleChoices(r.Context(), actor, p.Org.ID)
-		rule := input{Name: p.When, Label: "Alarm rule", Called: "alarm", Value: d.Rule(), Hint: "Muting an alarm does not stop its automations."}
-		p.TriggerFields = []input{withChoices(rule, rules)}
-		return optional(err)
+	chosen, _ := weekly.ParseDays(d.Days)
+	for i := range 7 {
+		day := time.Weekday((i + 1) % 7)
+		p.Days = append(p.Days, tick{"days", strings.ToLower(day.String()[:3]), day.String(), chosen[day]})
 	}
-	return nil
+	p.TriggerFields = []input{
+		{Name: "monthly", Label: "Day of the month", Type: "whole", Value: strconv.Itoa(max(d.Monthly, 1)), When: "monthly",
+			Hint: "In a shorter month, it runs on the last day."},
+		{Name: "once", Label: "Date", Type: "date", Value: d.Once, When: "once"},
+		at,
+		{Name: "cron", Label: "Cron expression", Value: d.Cron, Example: "0 6-20 * * mon-fri", When: "cron"},
+		secondsField("grace", "Latest start", d.GraceSeconds, "A run that is later than this is skipped. The default is 15 min, or a day for a report."),
+	}
+	rules, err := s.ruleChoices(r.Context(), actor, p.Org.ID)
+	for _, when := range []string{"on_alarm", "on_clear"} {
+		rule := input{Name: when, Label: "Alarm rule", Value: d.Rule(), When: when, Hint: "Muting an alarm does not stop its automations."}
+		if when == p.When.Value {
+			rule.Called = "alarm"
+		}
+		p.TriggerFields = append(p.TriggerFields, withChoices(rule, rules))
+	}
+	return optional(err)
 }
 
-func (s *server) addDeviceActionFields(r *http.Request, actor iam.Actor, p *automationForm) error {
-	d := p.Automation.Definition
-	content := func(name, label, value, example string) input {
-		return input{Name: name, Label: label, Value: value, Example: example, Type: "area", Rows: 2, Max: 8192, Optional: name != "state"}
+func deviceActionFields(d automation.Definition, chosen string) []input {
+	const on = `{"on": true}`
+	devices := automationDevices.input("Devices", chosen)
+	devices.Does = onDevices
+	devices.Hint += " After an alarm, leave this empty to act on the device that raised it."
+	where := conditionInput(d.Where)
+	where.Does, where.Example = onDevices, ""
+	expires := secondsField("expires", "Expires after", d.ExpiresSeconds, "The command waits this long for an offline device. The default is at most 1 h.")
+	expires.Does = "command"
+	return []input{
+		{Name: "command", Label: "Command", Value: d.Command, Max: 64, Does: "command"},
+		{Name: "state", Label: "Desired values", Value: d.State, Example: on, Type: "area", Rows: 2, Max: 8192, Does: "state"},
+		devices,
+		{Name: "payload", Label: "Payload", Value: d.Payload, Example: on, Type: "area", Rows: 2, Max: 8192, Optional: true, Folded: true, Does: "command"},
+		{Name: "until_cleared", Label: "And when the alarm clears", Value: d.UntilCleared, Example: `{"on": false}`, Type: "area", Rows: 2, Max: 8192,
+			Hint: "This payload or state is sent when the alarm ends", Optional: true, Folded: true, When: "on_alarm", Does: onDevices},
+		where,
+		expires,
 	}
-	p.ActionFields = []input{content("state", "Desired values", d.State, `{"on": true}`)}
-	p.MoreFields = []input{{Name: "where", Label: "Where", Value: d.Where, Max: 1000, Optional: true, Hint: "A condition, as in the list of devices."}}
-	if p.Action == "command" {
-		p.ActionFields = []input{{Name: "command", Label: "Command", Value: d.Command, Max: 64}, content("payload", "Payload", d.Payload, `{"on": true}`)}
-		p.MoreFields = append(p.MoreFields, secondsField("expires", "Expires after", d.ExpiresSeconds, "How long it waits for a device: at most 1 h if empty."))
-	}
-	if p.When == "on_alarm" {
-		p.ActionFields = append(p.ActionFields, content("until_cleared", "And when the alarm clears", d.UntilCleared, `{"on": false}`))
-	}
-	groups, err := s.groupChoices(r, actor, p.frame)
-	if err != nil {
-		return err
-	}
-	types, err := s.typeChoices(r, actor, p.frame)
-	named := input{Name: "devices", Label: "Or these devices", Value: strings.Join(d.Devices, " "), Max: 20_000, Optional: true,
-		Hint: "Each as type:name, with spaces between them."}
-	if p.OnAlarm() {
-		named.Hint += " If you choose no devices at all, it acts on the alarm's device."
-	}
-	p.ActionFields = append(p.ActionFields,
-		withChoices(input{Name: "group", Label: "Devices of the group", Value: d.Group, Optional: true}, groups),
-		withChoices(input{Name: "type", Label: "Devices of the type", Value: d.Type, Optional: true}, types),
-		named)
-	return err
 }
 
 func (s *server) addReportFields(r *http.Request, actor iam.Actor, p *automationForm) error {
@@ -205,18 +183,15 @@ func (s *server) addReportFields(r *http.Request, actor iam.Actor, p *automation
 		}
 		dashboards = append(dashboards, choice{value, x.Definition.Name})
 	}
-	if d.Report == "" && csvsheet.UsesDecimalComma(r.Header.Get("Accept-Language")) {
+	if p.Automation.ID == "" && csvsheet.UsesDecimalComma(r.Header.Get("Accept-Language")) {
 		d.Decimal = "comma"
 	}
 	periods := []choice{{"", "What suits the schedule"}, {"day", "The last day"}, {"week", "The last week"}, {"month", "The last month"}}
-	if p.When == "cron" || p.OnAlarm() {
-		periods = periods[1:]
-	}
-	p.ActionFields = []input{
-		withChoices(input{Name: "report", Label: "Dashboard", Value: d.Report}, dashboards),
-		{Name: "period", Label: "Period", Value: d.Period, Choices: periods},
-		{Name: "decimal", Label: "Numbers in the files", Value: d.Decimal, Choices: []choice{{"", "1.5"}, {"comma", "1,5"}}},
-	}
+	p.ActionFields = append(p.ActionFields,
+		withChoices(input{Name: "report", Label: "Dashboard", Value: d.Report, Does: "report"}, dashboards),
+		input{Name: "period", Label: "Period", Value: d.Period, Choices: periods, Folded: true, Does: "report"},
+		input{Name: "decimal", Label: "Numbers in the files", Value: d.Decimal, Usual: "comma", Choices: []choice{{"", "1.5"}, {"comma", "1,5"}},
+			Folded: true, Does: "report"})
 	if !p.MayForAll("alert:write") {
 		return nil
 	}
@@ -232,15 +207,56 @@ func (s *server) addReportFields(r *http.Request, actor iam.Actor, p *automation
 	return optional(err)
 }
 
+// keepChosenFields returns the request without the fields of the kinds that are not chosen.
+func keepChosenFields(r *http.Request) *http.Request {
+	when, does := posted(r, "when"), posted(r, "does")
+	r = r.Clone(r.Context())
+	drop := func(chosen, kinds string, names ...string) {
+		if chosen == "" || slices.Contains(strings.Fields(kinds), chosen) {
+			return
+		}
+		for _, name := range names {
+			r.PostForm.Del(name)
+		}
+	}
+	for _, kind := range automationTriggers {
+		drop(when, kind.Value, kind.Value)
+	}
+	drop(when, atTimeOfDay, "at")
+	drop(when, "on_alarm", "until_cleared")
+	drop(does, "command", "command", "payload", "expires")
+	drop(does, "state", "state")
+	drop(does, onDevices, "devices", "group", "type", "where", "until_cleared")
+	drop(does, "report", "report", "period", "decimal", "to")
+	if does != "report" {
+		drop(when, onSchedule, "zone")
+	} else if when != "" && !slices.Contains(strings.Fields(atTimeOfDay), when) && posted(r, "period") == "" {
+		r.PostForm.Set("period", "day") // no schedule suggests one
+	}
+	return r
+}
+
+// missingField refuses a form that lacks the main field of a chosen kind. The browser does not insist on those.
+func missingField(r *http.Request) error {
+	when, does := posted(r, "when"), posted(r, "does")
+	var mistakes iam.Mistakes
+	for _, kind := range slices.Concat(automationTriggers, automationActions) {
+		if (kind.Value == when || kind.Value == does) && posted(r, kind.Value) == "" {
+			mistakes.Add(errs.E(errs.Invalid, "%s is missing", kind.Value))
+		}
+	}
+	return mistakes.Err()
+}
+
 func postedAutomation(r *http.Request) (d automation.Definition, _ error) {
 	for name, field := range map[string]*string{
 		"name": &d.Name, "at": &d.At, "once": &d.Once, "cron": &d.Cron, "zone": &d.Zone, "on_alarm": &d.OnAlarm, "on_clear": &d.OnClear,
 		"command": &d.Command, "payload": &d.Payload, "state": &d.State, "until_cleared": &d.UntilCleared,
-		"group": &d.Group, "type": &d.Type, "where": &d.Where, "report": &d.Report, "period": &d.Period, "decimal": &d.Decimal,
+		"where": &d.Where, "report": &d.Report, "period": &d.Period, "decimal": &d.Decimal,
 	} {
 		*field = strings.ReplaceAll(posted(r, name), "\r\n", "\n")
 	}
-	d.To, d.Devices = r.PostForm["to"], strings.Fields(strings.ReplaceAll(posted(r, "devices"), ",", " "))
+	d.To = r.PostForm["to"]
 	days := r.PostForm["days"]
 	if len(days) < 7 {
 		d.Days = strings.Replace(strings.Join(days, ","), "mon,tue,wed,thu,fri", "mon-fri", 1)
@@ -257,12 +273,13 @@ func postedAutomation(r *http.Request) (d automation.Definition, _ error) {
 	if when := posted(r, "when"); when == "days" && len(days) == 0 || when == "monthly" && monthly == 0 || when == "once" && d.Once == "" {
 		return d, errs.E(errs.Invalid, "%s: choose a day", when)
 	}
+	mistakes.Add(missingField(r))
 	return d, mistakes.Err()
 }
 
 func (s *server) saveAutomation(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
 	ctx, warnings := warning.Collect(r.Context())
-	x, err := s.storeAutomation(r.WithContext(ctx), actor, f.Org.ID)
+	x, err := s.storeAutomation(r.WithContext(ctx), actor, f.Org)
 	if err != nil {
 		return showRefusal(w, r, actor, err, s.showAutomationForm, automationForm{Posted: true})
 	}
@@ -273,18 +290,24 @@ func (s *server) saveAutomation(w http.ResponseWriter, r *http.Request, actor ia
 	return leadTo(w, r, "/automations/"+x.ID, f.Org.ID, "saved")
 }
 
-func (s *server) storeAutomation(r *http.Request, actor iam.Actor, org auth.OrgID) (automation.Automation, error) {
+func (s *server) storeAutomation(r *http.Request, actor iam.Actor, org records.Org) (old automation.Automation, err error) {
+	r = keepChosenFields(r)
 	d, err := postedAutomation(r)
-	if err != nil {
-		return automation.Automation{}, err
-	}
-	if posted(r, "id") == "" {
-		return s.Automations.Create(r.Context(), actor, org, d)
-	}
-	old, err := s.Automations.Get(r.Context(), actor, org, posted(r, "id"))
 	if err != nil {
 		return old, err
 	}
-	d.Paused = old.Paused
-	return s.Automations.Replace(r.Context(), actor, org, old.ID, d)
+	if id := posted(r, "id"); id != "" {
+		if old, err = s.Automations.Get(r.Context(), actor, org.ID, id); err != nil {
+			return old, err
+		}
+	}
+	chosen, err := s.deviceFinder(actor, org).posted(r, automationDevices, deviceChoice{Devices: old.Devices})
+	if err != nil {
+		return old, err
+	}
+	d.Devices, d.Group, d.Type, d.Paused = chosen.Devices, chosen.Group(), chosen.Type, old.Paused
+	if old.ID == "" {
+		return s.Automations.Create(r.Context(), actor, org.ID, d)
+	}
+	return s.Automations.Replace(r.Context(), actor, org.ID, old.ID, d)
 }

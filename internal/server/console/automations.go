@@ -56,7 +56,9 @@ type automationPage struct {
 
 // DeviceField asks for the device of a run by hand.
 func (automationPage) DeviceField() input {
-	return input{Name: "device", Label: "Device", Hint: "As type:name. It stands in for the alarm's device."}
+	in := oneDevice("device").input("Device", "")
+	in.Hint = "The automation runs as if this device had raised the alarm."
+	return in
 }
 
 func (s *server) showAutomation(w http.ResponseWriter, r *http.Request, actor iam.Actor, p automationPage) (err error) {
@@ -99,7 +101,10 @@ func (s *server) changeAutomation(w http.ResponseWriter, r *http.Request, actor 
 		_, err = s.Automations.Resume(ctx, actor, org, id)
 	case "run":
 		done = "tried"
-		_, err = s.Automations.Start(ctx, actor, org, id, posted(r, "device"), posted(r, "cleared") != "")
+		var device string
+		if device, err = s.namedDevice(r, actor, org, "device"); err == nil {
+			_, err = s.Automations.Start(ctx, actor, org, id, device, posted(r, "cleared") != "")
+		}
 	case "delete":
 		back, done = "/automations", "deleted"
 		err = s.Automations.Delete(ctx, actor, org, id)

@@ -49,11 +49,11 @@ func (s *server) bridgesPage(w http.ResponseWriter, r *http.Request, actor iam.A
 }
 
 func bridgeForm(r *http.Request, f frame) []input {
-	return refill(r,
+	form := refill(r,
 		input{Name: "name", Label: "Name", Type: "id"},
 		input{Name: "address", Label: "Remote broker", Hint: "It must support TLS.", Example: "mqtt.example.com:8883"},
 		input{Name: "mqtt_version", Label: "Protocol", Choices: []choice{{"5", "MQTT 5"}, {applications.BridgeMQTT311, "MQTT 3.1.1"}}},
-		input{Name: "topics", Label: "Topic filters", Type: "area", Hint: "One per line", Example: f.exampleFilter()},
+		input{Name: "topics", Label: "Topic filters", Type: "area", Rows: 2, Hint: "Write one filter on each line", Example: f.exampleFilter()},
 		input{Name: "direction", Label: "Direction", Choices: []choice{{"out", "To the remote broker"}, {"in", "From the remote broker"}, {"both", "Both ways"}}},
 		input{Name: "qos", Label: "Quality of service", Choices: []choice{{"1", "1: at least once"}, {"0", "0: at most once"}, {"2", "2: exactly once"}}},
 		input{Name: "local", Label: "Local topic prefix", Optional: true},
@@ -61,10 +61,11 @@ func bridgeForm(r *http.Request, f frame) []input {
 		input{Name: "client", Label: "Client id", Optional: true},
 		input{Name: "username", Label: "User name", Optional: true},
 		input{Name: "password", Label: "Password", Type: "password", Max: 4096, Optional: true},
-		input{Name: "authority", Label: "CA certificate (PEM)", Type: "area", Optional: true, Hint: "Without one, the system's CAs verify the remote broker."},
+		input{Name: "authority", Label: "CA certificate (PEM)", Type: "area", Optional: true, Hint: "You need this only if the remote broker's certificate comes from a private CA."},
 		input{Name: "certificate", Label: "Client certificate (PEM)", Type: "area", Optional: true},
 		input{Name: "key", Label: "Client key (PEM)", Type: "area", Optional: true, Secret: true},
 	)
+	return foldNamed(form, "mqtt_version", "qos", "local", "remote", "client", "authority", "certificate", "key")
 }
 
 // changeBridge creates, pauses, resumes, syncs or deletes a bridge.

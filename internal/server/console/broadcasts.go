@@ -7,6 +7,7 @@ import (
 	"github.com/keepmq/keepmq/internal/device/command"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // A broadcastsPage sends a command to many devices, and shows how far the earlier ones have come.
@@ -35,11 +36,11 @@ func (s *server) showBroadcasts(w http.ResponseWriter, r *http.Request, actor ia
 	}
 	const path = "/devices/jobs/commands"
 	p.Broadcasts, p.Pages, p.Address = all, pagerAfter(r, next, pageOf(path, p.Org.ID)), pageOf(path, p.Org.ID, "after", after)
-	p.Form = refill(r,
-		input{Name: "group", Label: "Group", Hint: "Give a group, a type, a condition or several", Optional: true},
-		input{Name: "type", Label: "Device type", Optional: true},
-		input{Name: "where", Label: "Condition", Example: `firmware != "2.4.0"`, Max: 1000, Optional: true},
-		input{Name: "name", Label: "Command", Max: 64}, payloadInput(), formatInput())
+	where := conditionInput("")
+	where.Example = `firmware != "2.4.0"`
+	devices := commandedDevices.input("Devices", "")
+	devices.Optional = true // a condition is enough
+	p.Form = refill(r, foldNamed([]input{devices, {Name: "name", Label: "Command", Max: 64}, payloadInput(), where, formatInput()}, "format")...)
 	return s.render(w, r, p.status(), "broadcasts.html", p)
 }
 
@@ -48,13 +49,26 @@ func (s *server) changeBroadcasts(w http.ResponseWriter, r *http.Request, actor 
 	if id := posted(r, "cancel"); id != "" {
 		_, err = s.Commands.CancelBroadcast(r.Context(), actor, org.ID, id)
 	} else {
-		_, err = s.Commands.StartBroadcast(r.Context(), actor, org.ID, command.Request{
-			Group: posted(r, "group"), Type: posted(r, "type"), Where: posted(r, "where"), Name: posted(r, "name"),
-			Payload: []byte(strings.ReplaceAll(posted(r, "payload"), "\r\n", "\n")), Format: posted(r, "format"),
-		})
+		err = s.startBroadcast(r, actor, org.ID)
 	}
 	if err != nil {
 		return showRefusal(w, r, actor, err, s.showBroadcasts, said{})
 	}
 	return redirect(w, r, pageOf("/devices/jobs/commands", org.ID))
+}
+
+// commandedDevices is the field for the devices that get a command.
+var commandedDevices = deviceField{Name: "devices", Devices: maxConditionDevices, Groups: 1, Type: true}
+
+func (s *server) startBroadcast(r *http.Request, actor iam.Actor, org auth.OrgID) error {
+	chosen, err := s.postedDevices(r, actor, commandedDevices)
+	if err != nil {
+		return err
+	}
+	named := deviceChoice{Devices: chosen.Devices}
+	_, err = s.Commands.StartBroadcast(r.Context(), actor, org, command.Request{
+		Group: chosen.Group(), Type: chosen.Type, Where: named.condition(posted(r, "where")), Name: posted(r, "name"),
+		Payload: []byte(strings.ReplaceAll(posted(r, "payload"), "\r\n", "\n")), Format: posted(r, "format"),
+	})
+	return err
 }

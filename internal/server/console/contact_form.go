@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/notify/chat"
 )
@@ -22,27 +23,27 @@ func urlField(hint string) input {
 }
 
 func apiField(hint string) input {
-	return input{Name: "url", Label: "API address", Type: "url", Max: 1000, Hint: hint, Optional: true}
+	return input{Name: "url", Label: "API address", Type: "url", Max: 1000, Hint: hint, Optional: true, Folded: true}
 }
 
-const publicURLHint = "It begins with https:// and is on the public internet, or where the server's operator allows."
+const publicURLHint = "The URL must begin with https://. A private address works only if the server's administrator allows it."
 
 var contactWays = []contactWay{
 	{alert.Email, "E-mail", []input{
-		{Name: "address", Label: "E-mail address", Type: "email", Max: 254, Hint: "Somebody who is no member is asked to confirm it first."},
+		{Name: "address", Label: "E-mail address", Type: "email", Max: 254, Hint: "If the address is not a member's, its owner gets an e-mail and must confirm it first."},
 	}},
 	{"sms", "SMS (Twilio)", []input{
-		{Name: "address", Label: "Phone number", Type: "tel", Hint: "With + and the country code."},
+		{Name: "address", Label: "Phone number", Type: "tel", Hint: "Begin with + and the country code."},
 		{Name: "account", Label: "Account SID", Hint: "From Twilio's console. It begins with AC."},
 		{Name: "token", Label: "Auth Token", Type: "password"},
 		{Name: "from", Label: "Sender", Hint: "Your Twilio number, a sender name, or a messaging service's SID."},
-		{Name: "daily_cap", Label: "Daily cap", Type: "whole", Optional: true, Hint: "The most messages in 24 hours; 50 if empty."},
-		apiField("Only for another service with Twilio's API."),
+		{Name: "daily_cap", Label: "Daily cap", Type: "whole", Optional: true, Hint: "It gets at most this many messages in 24 hours. The default is 50."},
+		apiField("Fill this in only for another service that has Twilio's API."),
 	}},
 	{"telegram", "Telegram", []input{
 		{Name: "token", Label: "Bot token", Type: "password", Hint: "Send /newbot to @BotFather to get one."},
 		{Name: "address", Label: "Chat", Hint: "A chat id, or a public channel's @name. Add the bot to that chat first."},
-		apiField("Only for a Bot API server of your own."),
+		apiField("Fill this in only if you run your own Bot API server."),
 	}},
 	{"pagerduty", "PagerDuty", []input{
 		{Name: "token", Label: "Integration Key", Type: "password", Hint: "Add an Events API v2 integration to a service in PagerDuty."},
@@ -88,7 +89,7 @@ func leastSeverityInput(least alert.Severity) input {
 // hoursInput is a field for weekly hours. assets/time.js puts the browser's time zone into its example.
 func hoursInput(label, value string) input {
 	return input{Name: "hours", Label: label, Value: value, Max: 300, Optional: true, Example: "Mon-Fri 08:00-17:00 Europe/Berlin",
-		Hint: "An alarm outside them is sent when they begin, if it is still active"}
+		Hint: "Outside these hours, nobody is told. An alarm that is still active is sent when they begin"}
 }
 
 // contactTexts returns the settings that the form shows and saves as they are, by the names of their fields.
@@ -100,7 +101,7 @@ func contactTexts(c *alert.Contact) map[string]*string {
 // destinationFields returns the fields that say how c is reached.
 func destinationFields(c alert.Contact) []input {
 	const kept = "It is a secret and is not shown again. Leave this empty to keep it."
-	form := []input{{Name: "name", Label: "Name", Value: c.Name, Max: 100, Hint: "Alarm rules call the contact by it."}}
+	form := []input{{Name: "name", Label: "Name", Value: c.Name, Max: 100, Hint: "You choose the contact by this name in alarm rules."}}
 	if c.ID != "" && plainWebhook(c.Format) {
 		format := input{Name: "format", Label: "Receiver", Value: c.Format}
 		for _, way := range contactWays {
@@ -127,11 +128,11 @@ func destinationFields(c alert.Contact) []input {
 	if c.HasToken && c.Format == string(chat.Template) {
 		form = append(form, input{Name: "stored", Label: "The stored header", Choices: []choice{{"keep", "Keep it"}, {"remove", "Remove it"}}})
 	}
-	return form
+	return foldNamed(form, "daily_cap", "content_type", "stored")
 }
 
 // filterFields returns the fields that say what c gets, except for its rules.
-func filterFields(c alert.Contact) []input {
+func filterFields(c alert.Contact, devices string) []input {
 	cleared := input{Name: "cleared", Label: "When an alarm or a problem ends", Choices: []choice{{"send", "Send a message"}, {"skip", "Send nothing"}}}
 	if c.SkipCleared {
 		cleared.Value = "skip"
@@ -141,21 +142,28 @@ func filterFields(c alert.Contact) []input {
 	}
 	form := []input{
 		{Name: "gets", Label: "Gets", Value: c.Gets, Choices: contactGets},
+		contactDevices.optional("Devices", devices, allDevices),
 		leastSeverityInput(c.Severity),
-		{Name: "groups", Label: "Groups", Called: "group", Value: strings.Join(c.Groups, ", "), Max: 2000, List: "groups", Optional: true,
-			Hint: "Only devices in these groups. Put commas between their ids."},
-		{Name: "where", Label: "Where", Value: c.Where, Max: 1000, Optional: true, Hint: "Only devices that meet this", Example: `metadata.region = "north"`},
+		conditionInput(c.Where),
 		hoursInput("Hours", c.Hours),
 		cleared,
 	}
 	if plainWebhook(c.Format) {
-		form = append(form, input{Name: "events", Label: "Events too", Example: "artifact.pushed,rollout.*", Value: c.Events, Max: 500, Optional: true})
+		form = append(form, input{Name: "events", Label: "Events too", Hint: "It also gets these events",
+			Example: "artifact.pushed,rollout.*", Value: c.Events, Max: 500, Optional: true})
 	}
-	return form
+	return foldNamed(form, "severity", "hours", "cleared", "events")
 }
 
+// contactDevices is the field for the devices whose alarms a contact gets. All but groups are stored in its condition.
+var contactDevices = deviceField{Name: "devices", Devices: maxConditionDevices, Groups: maxChoices, Type: true, All: true}
+
 // postedContact returns the function that applies the form to a new or a stored contact.
-func postedContact(r *http.Request) (func(*alert.Contact), error) {
+func (s *server) postedContact(r *http.Request, actor iam.Actor) (func(*alert.Contact), error) {
+	chosen, err := s.postedDevices(r, actor, contactDevices)
+	if err != nil {
+		return nil, err
+	}
 	dailyCap, err := postedInt(r, "daily_cap")
 	return func(c *alert.Contact) {
 		for name, text := range contactTexts(c) {
@@ -174,6 +182,7 @@ func postedContact(r *http.Request) (func(*alert.Contact), error) {
 			c.SkipCleared, c.AlarmsOnly = cleared == "skip", false
 		}
 		c.Severity, c.Rules, c.DailyCap = alert.Severity(posted(r, "severity")), r.PostForm["rules"], dailyCap
-		c.SetGroups(strings.Fields(strings.ReplaceAll(posted(r, "groups"), ",", " ")))
+		c.Where = chosen.condition(c.Where)
+		c.SetGroups(chosen.Groups)
 	}, err
 }

@@ -131,7 +131,6 @@ type contactPage struct {
 
 	Destination, Filter []input // empty if the viewer cannot edit it
 	Rules               []tick
-	Groups              []string // to propose
 }
 
 // Due reports whether something is sent at any moment, so that the page has to look again.
@@ -186,7 +185,8 @@ func (s *server) showContact(w http.ResponseWriter, r *http.Request, actor iam.A
 // showContactForm adds the form to p, and renders it.
 func (s *server) showContactForm(w http.ResponseWriter, r *http.Request, actor iam.Actor, p contactPage) error {
 	c := p.Contact.Contact
-	p.Destination, p.Filter = destinationFields(c), filterFields(c)
+	devices := s.deviceFinder(actor, p.Org).text(r.Context(), contactDevices, deviceChoice{Groups: c.Groups})
+	p.Destination, p.Filter = destinationFields(c), filterFields(c, devices)
 	rules, err := s.ruleChoices(r.Context(), actor, p.Org.ID)
 	if optional(err) != nil {
 		return err
@@ -199,15 +199,12 @@ func (s *server) showContactForm(w http.ResponseWriter, r *http.Request, actor i
 			p.Rules = append(p.Rules, tick{"rules", rule.Value, rule.Words, false})
 		}
 	}
-	if p.Groups, err = s.ownGroups(r, actor, p.Org.ID); optional(err) != nil {
-		return err
-	}
 	return s.render(w, r, p.status(), "contact.html", p)
 }
 
 // createContact shows the new contact's signing secret this once, if it has one.
 func (s *server) createContact(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
-	edit, err := postedContact(r)
+	edit, err := s.postedContact(r, actor)
 	if err != nil {
 		return showRefusal(w, r, actor, err, s.showNewContact, contactPage{})
 	}
@@ -238,7 +235,7 @@ func (s *server) changeContact(w http.ResponseWriter, r *http.Request, actor iam
 	switch do := r.PostFormValue("do"); do {
 	case "save":
 		var edit func(*alert.Contact)
-		if edit, err = postedContact(r); err != nil {
+		if edit, err = s.postedContact(r, actor); err != nil {
 			break
 		}
 		_, err = s.alerts.UpdateContact(ctx, actor, org, id, edit)

@@ -53,9 +53,7 @@ func (s *server) showRoutes(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	if err != nil {
 		return err
 	}
-	if p.Form, err = s.newRouteForm(r, actor, p.frame, route.Spec{}); err != nil {
-		return err
-	}
+	p.Form = newRouteForm(r, p.frame, route.Spec{})
 	for _, k := range routeKinds {
 		p.Kinds = append(p.Kinds, tab{k.Words, pageOf("/routes", p.Org.ID, "kind", k.Name) + "#form", k == p.Form.Kind})
 	}
@@ -113,9 +111,7 @@ func (s *server) showRoute(w http.ResponseWriter, r *http.Request, actor iam.Act
 	if next != 0 {
 		p.Next = pageOf("/routes/one", p.Org.ID, "route", name, "after", strconv.FormatInt(next, 10))
 	}
-	if p.Form, err = s.newRouteForm(r, actor, p.frame, p.Route.Spec); err != nil {
-		return err
-	}
+	p.Form = newRouteForm(r, p.frame, p.Route.Spec)
 	if err := p.refused(s.tryRoute(r, actor, p.frame, &p.Form)); err != nil {
 		return err
 	}
@@ -130,7 +126,7 @@ func (s *server) unconfirmedEffects(r *http.Request, actor iam.Actor, f frame) [
 	if posted(r, "do") != "update" {
 		return nil
 	}
-	spec, err := postedRoute(r, f)
+	spec, err := s.postedRoute(r, actor, f)
 	if err != nil {
 		return nil
 	}
@@ -148,7 +144,7 @@ func (s *server) tryRoute(r *http.Request, actor iam.Actor, f frame, form *route
 		return nil
 	}
 	ctx, name := r.Context(), posted(r, "route")
-	spec, err := postedRoute(r, f)
+	spec, err := s.postedRoute(r, actor, f)
 	switch {
 	case err != nil:
 	case posted(r, "do") == "preview":
@@ -191,7 +187,7 @@ func (s *server) submitRoute(view view) handler {
 // changeRoute does what a form asks for, and returns the page that follows.
 func (s *server) changeRoute(r *http.Request, actor iam.Actor, f frame) (next string, err error) {
 	ctx, org, name, outcome := r.Context(), f.Org.ID, r.FormValue("route"), "saved"
-	spec, err := postedRoute(r, f)
+	spec, err := s.postedRoute(r, actor, f)
 	if err != nil {
 		return "", err
 	}

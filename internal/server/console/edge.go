@@ -44,6 +44,9 @@ type edgePage struct {
 	Token       shown               // of that
 }
 
+// DeviceField asks for the device to configure.
+func (edgePage) DeviceField() input { return oneDevice("device").input("Device", "") }
+
 func (s *server) edgePage(w http.ResponseWriter, r *http.Request, actor iam.Actor) (err error) {
 	p := edgePage{said: newSaid(r)}
 	if r.FormValue("device") != "" {

@@ -78,7 +78,7 @@ func (s *server) showEdgeFleets(w http.ResponseWriter, r *http.Request, actor ia
 		Label: "Template",
 		Type:  "area",
 		Value: exampleTemplate,
-		Hint:  "Defaults stand under variables. Every device has ${device.id} and ${device.type}.",
+		Hint:  "Put default values under variables. You can always use ${device.id} and ${device.type}.",
 	}
 	if name := r.FormValue("fleet"); name != "" {
 		err = s.readEdgeFleet(r, actor, name, &p)
@@ -90,27 +90,32 @@ func (s *server) showEdgeFleets(w http.ResponseWriter, r *http.Request, actor ia
 	if err != nil {
 		return err
 	}
+	devices := s.deviceFinder(actor, p.Org).text(r.Context(), fleetDevices, newDeviceChoice("", settings.Group, settings.Type))
 	p.Editor = refill(r, p.Editor)[0]
-	p.Settings = refill(r, append(p.Settings, fleetInputs(settings)...)...)
+	p.Settings = refill(r, append(p.Settings, fleetInputs(settings, devices)...)...)
 	p.Sheet = refill(r, input{Name: "sheet", Label: "Rows from a spreadsheet, or CSV", Type: "area",
-		Hint: "A column called device, and one for each variable. An empty cell removes the variable."})[0]
+		Hint: "Use one column called device, and one column for each variable. An empty cell removes the variable."})[0]
 	return s.render(w, r, p.status(), "edge_fleets.html", p)
 }
 
-func fleetInputs(x hub.EdgeFleetSettings) []input {
-	return []input{
-		{Name: "type", Label: "Device type", Value: x.Type, Hint: "Give a type, a group or both", Optional: true},
-		{Name: "group", Label: "Group", Value: x.Group, Optional: true},
-		{Name: "priority", Label: "Priority", Type: "whole", Value: strconv.Itoa(x.Priority), Hint: "Where fleets overlap, the highest wins"},
-		{Name: "phases", Label: "Phases", Value: x.Phases},
-		{Name: "soak", Label: "Soak", Value: x.Soak, Hint: "How long devices must stay healthy"},
-		{Name: "timeout", Label: "Timeout", Value: x.Timeout, Hint: "For a device to report"},
-		{Name: "max_failures", Label: "Tolerated failures", Value: x.MaxFailures, Hint: "A number or a share", Example: "2%"},
+// fleetDevices is the field for the devices of a fleet.
+var fleetDevices = deviceField{Name: "devices", Groups: 1, Type: true}
+
+func fleetInputs(x hub.EdgeFleetSettings, devices string) []input {
+	usual := hub.DefaultFleetSettings()
+	return foldNamed([]input{
+		fleetDevices.input("Devices", devices),
+		{Name: "phases", Label: "Phases", Value: x.Phases, Hint: phasesHint},
+		{Name: "soak", Label: "Wait between phases", Value: x.Soak, Hint: soakHint},
+		{Name: "priority", Label: "Priority", Type: "whole", Value: strconv.Itoa(x.Priority), Usual: "0",
+			Hint: "If several fleets match a device, it follows the one with the highest priority."},
+		{Name: "timeout", Label: "Timeout", Value: x.Timeout, Usual: usual.Timeout, Hint: "A device fails if it does not report within this time."},
+		{Name: "max_failures", Label: "Tolerated failures", Value: x.MaxFailures, Usual: usual.MaxFailures, Hint: failuresHint, Example: "2%"},
 		{Name: "window", Label: "Maintenance window", Value: x.Window, Example: "Mon-Fri 22:00-04:00 Europe/Berlin", Optional: true},
 		{Name: "force", Label: "Devices configured by hand", Choices: []choice{{"no", "Leave them"}, {"yes", "Take them over"}}},
 		{Name: "skip_invalid", Label: "Invalid devices", Choices: []choice{{"no", "Send nothing"}, {"yes", "Go ahead without them"}}},
 		{Name: "comment", Label: "Comment", Max: 200, Optional: true},
-	}
+	}, "priority", "timeout", "max_failures", "window", "force", "skip_invalid")
 }
 
 func (s *server) readEdgeFleet(r *http.Request, actor iam.Actor, name string, p *fleetsPage) (err error) {
@@ -184,13 +189,17 @@ func (s *server) applyEdgeFleet(r *http.Request, actor iam.Actor, org auth.OrgID
 	if err != nil {
 		return hub.EdgeFleetResult{}, err
 	}
+	chosen, err := s.postedDevices(r, actor, fleetDevices)
+	if err != nil {
+		return hub.EdgeFleetResult{}, err
+	}
 	if posted(r, "fleet") == "" { // the form for a new fleet must not replace one
 		if _, err := s.Edge.Fleet(r.Context(), actor, org, name); err == nil {
 			return hub.EdgeFleetResult{}, errs.E(errs.Conflict, "there is a fleet with this name; open it, or choose another name")
 		}
 	}
 	return s.Edge.ApplyFleet(r.Context(), actor, org, name, hub.EdgeFleetChange{
-		Text: r.PostFormValue("text"), Comment: posted(r, "comment"), Type: posted(r, "type"), Group: posted(r, "group"), Priority: &priority,
+		Text: r.PostFormValue("text"), Comment: posted(r, "comment"), Type: chosen.Type, Group: chosen.Group(), Priority: &priority,
 		Phases: posted(r, "phases"), Soak: posted(r, "soak"), Timeout: posted(r, "timeout"), MaxFailures: posted(r, "max_failures"),
 		Window: new(posted(r, "window")), Force: posted(r, "force") == "yes", SkipInvalid: posted(r, "skip_invalid") == "yes", DryRun: dryRun,
 	})

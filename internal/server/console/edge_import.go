@@ -21,18 +21,19 @@ type edgeImport struct {
 func newEdgeImport(r *http.Request, result registermap.Result) edgeImport {
 	form := []input{
 		{Name: "csv", Label: "Register map", Type: "area", Hint: "Paste the rows from a spreadsheet or a CSV file, with their titles."},
-		{Name: "address", Label: "Address", Max: 300, Hint: "A URL, or the file of a serial port.", Example: "modbus://192.168.1.10"},
+		{Name: "address", Label: "Address", Max: 300, Hint: "Enter a URL, or the path of a serial port.", Example: "modbus://192.168.1.10"},
 		{Name: "source", Label: "Name of the source", Max: 36, Optional: true},
 		{Name: "unit", Label: "Unit ID", Max: 5, Optional: true},
-		{Name: "numbering", Label: "Numbering", Hint: "What the map calls the first holding register.",
+		{Name: "numbering", Label: "Numbering", Hint: "Choose the number that the map gives to the first holding register.",
 			Choices: []choice{{"", "As the map shows"}, {"0", "0"}, {"1", "1"}, {"40001", "40001"}}},
-		{Name: "table", Label: "Table of rows that name none",
+		{Name: "table", Label: "Register table for rows without one",
 			Choices: []choice{{"", "holding"}, {"input", "input"}, {"coil", "coil"}, {"discrete", "discrete"}}},
-		{Name: "scale", Label: "Scale", Hint: "What to do with the map's factors.",
+		{Name: "scale", Label: "Scale", Hint: "Choose how the factors in the map are applied.",
 			Choices: []choice{{"", "As the map shows"}, {"multiply", "multiply"}, {"divide", "divide"}, {"power", "power of ten"}}},
 		{Name: "order", Label: "Byte order",
 			Choices: []choice{{"", "ABCD"}, {"CDAB", "CDAB"}, {"BADC", "BADC"}, {"DCBA", "DCBA"}}},
 	}
+	form = foldNamed(form, "numbering", "table", "scale", "order")
 	for i := range form {
 		form[i].Value = r.PostFormValue(form[i].Name)
 	}

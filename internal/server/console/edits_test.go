@@ -117,21 +117,21 @@ func TestOpenRuleKeepsAColleaguesChange(t *testing.T) {
 	org := string(f.first.Org.ID)
 	f.post(t, "/alarms", url.Values{"org": {org}, "do": {"create"}, "name": {"Warm"}, "channel": {"celsius"}, "above": {"18"}}).is(t, http.StatusSeeOther)
 	page := "/alarm-rule?name=Warm&org=" + org
-	old := f.open(t, page+"&done=saved", "above")
-	f.save(t, f.open(t, page, "above"), "above", "14").is(t, http.StatusSeeOther)
+	old := f.open(t, page+"&done=saved", "value")
+	f.save(t, f.open(t, page, "value"), "value", "14").is(t, http.StatusSeeOther)
 
 	// A mistake shows the form again. That must not make the old limit the person's own.
-	refused := f.save(t, old, "delay", "soon").is(t, http.StatusUnprocessableEntity).formWith(t, "above")
-	f.save(t, f.open(t, page, "above"), "above", "13").is(t, http.StatusSeeOther)
+	refused := f.save(t, old, "delay", "soon").is(t, http.StatusUnprocessableEntity).formWith(t, "value")
+	f.save(t, f.open(t, page, "value"), "value", "13").is(t, http.StatusSeeOther)
 	f.save(t, refused, "delay", "3 min").is(t, http.StatusSeeOther)
-	if now := f.open(t, page, "above").values; now.Get("above") != "13" || now.Get("delay") == "" {
+	if now := f.open(t, page, "value").values; now.Get("value") != "13" || now.Get("delay") == "" {
 		t.Errorf("the rule is now %v", now)
 	}
 
-	conflict := f.save(t, old, "above", "20").is(t, http.StatusConflict).says(t, "You, in another window").says(t, "It is now: 13").omits(t, "Saved.")
+	conflict := f.save(t, old, "value", "20").is(t, http.StatusConflict).says(t, "You, in another window").says(t, "It is now: 13").omits(t, "Saved.")
 	checkPage(t, "the conflict", conflict.body)
-	f.save(t, conflict.formWith(t, "above")).is(t, http.StatusSeeOther)
-	if now := f.open(t, page, "above").values; now.Get("above") != "20" || now.Get("delay") == "" {
+	f.save(t, conflict.formWith(t, "value")).is(t, http.StatusSeeOther)
+	if now := f.open(t, page, "value").values; now.Get("value") != "20" || now.Get("delay") == "" {
 		t.Errorf("after saving again, the rule is %v", now)
 	}
 }

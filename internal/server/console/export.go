@@ -19,6 +19,7 @@ func (s *server) exportOrg(w http.ResponseWriter, r *http.Request, actor iam.Act
 
 // MoveKey returns the field with which an administrator exports the clients' secrets too.
 func (settingsPage) MoveKey() input {
-	return input{Name: "move_key", Label: "Move key of the receiving server", Max: 200, Optional: true,
-		Hint: "From its page Keys. The file then has the hashes of clients' secrets, encrypted to that server, and they connect there unchanged."}
+	return input{Name: "move_key", Label: "Public key of the new server", Max: 200, Optional: true,
+		Hint: "Fill this in if you move to another server, so that clients can connect there with the same secrets. " +
+			"Copy it from “Move key” on that server's page Master key."}
 }

@@ -41,9 +41,9 @@ func (s *server) showGroups(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	}
 	p.Pages = pageAfter(r, next)
 	p.Form = slices.Insert(aboutGroup(typed), 1, input{Name: "group", Label: "Short name", Type: "id", From: "name", Called: "group id", Value: typed.ID,
-		Hint: "For commands and the API. You cannot change it later.", Max: 36})
+		Hint: "The command line and the API use this name. You cannot change it later.", Max: 36})
 	p.Form = append(p.Form, input{Name: "where", Label: "Condition", Value: typed.Where, Max: selector.MaxLength, Optional: true,
-		Hint: "Without one, you pick the devices next.", Example: `type = "meter" and metadata.region = "north"`})
+		Hint: "Devices that meet it join the group automatically. Leave it empty to add devices by hand.", Example: `type = "meter" and metadata.region = "north"`})
 	return s.render(w, r, p.status(), "groups.html", p)
 }
 
@@ -69,6 +69,9 @@ func (s *server) makeGroup(w http.ResponseWriter, r *http.Request, actor iam.Act
 	return s.warnAndLeadTo(w, r, actor, "/groups/one", org.ID, "saved", "group", g.ID)
 }
 
+// groupDevices is the field for the devices that join or leave a group.
+var groupDevices = deviceField{Name: "devices", Devices: maxNamed}
+
 // A groupPage shows one resource group with its devices.
 type groupPage struct {
 	frame
@@ -78,7 +81,6 @@ type groupPage struct {
 	Pages   pager
 	Form    []input
 	Add     input
-	Picker  devicePicker
 	Gateway bool // it is that of a gateway, and follows from what is attached to it
 
 	Condition input
@@ -110,12 +112,7 @@ func (s *server) showGroup(w http.ResponseWriter, r *http.Request, actor iam.Act
 	}
 	p.Devices, p.Pages, p.Form = found.Rows, pageAfter(r, found.Next), aboutGroup(p.Group)
 	p.Gateway = auth.CheckName("group", id) != nil // nobody can make one of such a name
-	p.Add = input{Name: "devices", Label: "Pasted names", Type: "area", Rows: 2, Max: 12000, Optional: true, Hint: "Instead of ticks, one per line."}
-	if p.May("group:write") && p.Group.Where == "" {
-		if p.Picker, err = s.newPicker(r, actor, org); err != nil {
-			return err
-		}
-	}
+	p.Add = groupDevices.input("Devices", "")
 	p.Condition = input{Name: "where", Label: "Condition", Value: cmp.Or(posted(r, "where"), p.Group.Where), Max: selector.MaxLength}
 	p.Warnings = warning.From(ctx).Texts()
 	if p.MayForAll("group:write") {
@@ -133,7 +130,8 @@ func (s *server) changeGroup(w http.ResponseWriter, r *http.Request, actor iam.A
 	r = collectWarnings(r)
 	ctx := r.Context()
 	id := r.PostFormValue("group")
-	names, err := s.typedDevices(ctx, actor, org.ID, r.PostFormValue("devices")+" "+strings.Join(r.PostForm["pick"], " "))
+	chosen, err := s.deviceFinder(actor, org).posted(r, groupDevices, deviceChoice{})
+	names := records.SplitNames(chosen.Devices)
 	if err == nil {
 		switch r.PathValue("what") {
 		case "describe":
@@ -149,7 +147,7 @@ func (s *server) changeGroup(w http.ResponseWriter, r *http.Request, actor iam.A
 			}
 			err = s.registry.Devices.SetGroupCondition(ctx, actor, org.ID, id, where)
 		case "add":
-			err = errs.E(errs.Invalid, "tick the devices to add")
+			err = errs.E(errs.Invalid, "devices: enter the devices to add")
 			if len(names) > 0 {
 				err = s.registry.Devices.ChangeGroupDevices(ctx, actor, org.ID, id, names, nil)
 			}

@@ -21,8 +21,8 @@ func TestGroups(t *testing.T) {
 	checkPage(t, "/groups", f.do(t, "GET", "/groups?org="+org).is(t, 200).says(t, "&lt;b&gt;Third floor").body)
 
 	change := f.changing(t, "/groups/one/", of)
-	change("add", "devices", "sensor").is(t, http.StatusUnprocessableEntity).says(t, "is not a device")
-	change("add", "devices", "sensor:none").is(t, http.StatusUnprocessableEntity).says(t, "not found")
+	change("add", "devices", "sensor").is(t, http.StatusUnprocessableEntity).says(t, "no device is called")
+	change("add", "devices", "sensor:none").is(t, http.StatusUnprocessableEntity).says(t, "no device is called")
 	change("add", "devices", "sensor:sensor-1").is(t, 200).says(t, ">sensor-1</a>")
 	f.do(t, "GET", "/devices?org="+org+"&group=floor-3").is(t, 200).says(t, ">sensor-1</a>")
 	if a := change("remove", "devices", "sensor:sensor-1").is(t, 200); strings.Contains(a.body, ">sensor-1</a>") {

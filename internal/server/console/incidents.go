@@ -92,15 +92,15 @@ func (s *server) incidentsPage(w http.ResponseWriter, r *http.Request, actor iam
 	}
 	since = cmp.Or(since, time.Now().Add(-exposure.DefaultPeriod))
 	p.Form = []input{
-		{Name: "credential", Label: "Credential", Value: credential, Max: 300, Hint: "A device id, API key, MQTT user or e-mail address"},
+		{Name: "credential", Label: "Credential", Value: credential, Max: 300, Hint: "Enter a device, an API key, an MQTT user or an e-mail address."},
 		{Name: "since", Label: "Exposed since", Type: "datetime-local", Value: since.UTC().Format(localTime), At: newMoment(since)},
-		{Name: "title", Label: "Title", Value: r.FormValue("title"), Max: 120, Hint: "Appears on the status page"},
+		{Name: "title", Label: "Title", Value: r.FormValue("title"), Max: 120, Hint: "It appears on the status page."},
 		severityInput(r.FormValue("severity")),
 	}
 	p.Other = refill(r,
 		input{Name: "kind", Label: "What happened", Choices: []choice{{incident.KindOutage, "An outage"}, {incident.KindExploit, "An exploit"}}},
 		input{Name: "since", Label: "Began", Type: "datetime-local", Optional: true},
-		input{Name: "title", Label: "Headline", Max: 120, Hint: "Appears on the status page"},
+		input{Name: "title", Label: "Headline", Max: 120, Hint: "It appears on the status page."},
 		severityInput(""),
 	)
 	return s.render(w, r, p.status(), "incidents.html", p)

@@ -1,5 +1,7 @@
 package console
 
+import "strings"
+
 // A listHead begins every page that lists things: part "list head". A template builds it, as in
 //
 //	{{template "list head" ((list . "Groups" "Devices that belong together.").Form "Add a group" (.May "group:write"))}}
@@ -23,10 +25,14 @@ func (h listHead) Form(words string, allowed bool) listHead {
 	return h
 }
 
-// Link adds a button that leads to a page of the organisation, if the person is allowed to use that.
+// Link adds a button that leads to a page of the organisation or the server, if the person is allowed to use that.
 func (h listHead) Link(words, path string, allowed bool) listHead {
-	if page, ok := h.Page.(framed); ok && allowed {
-		h.Add, h.Address = words, pageOf(path, page.around().Org.ID)
+	if !allowed {
+		return h
+	}
+	h.Add, h.Address = words, path
+	if page, ok := h.Page.(framed); ok && !strings.HasPrefix(path, "/server/") {
+		h.Address = pageOf(path, page.around().Org.ID)
 	}
 	return h
 }

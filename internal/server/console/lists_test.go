@@ -27,11 +27,11 @@ func valueOf(n *html.Node, key string) string {
 	return value
 }
 
-// elements returns those below n that have a tag or a class of this name.
+// elements returns those below n that have one of these tags, or of these classes after a dot.
 func elements(n *html.Node, names ...string) (all []*html.Node) {
 	for d := range n.Descendants() {
-		named := func(name string) bool { return slices.Contains(names, name) }
-		if d.Type == html.ElementNode && (named(d.Data) || slices.ContainsFunc(strings.Fields(valueOf(d, "class")), named)) {
+		named := func(class string) bool { return slices.Contains(names, "."+class) }
+		if d.Type == html.ElementNode && (slices.Contains(names, d.Data) || slices.ContainsFunc(strings.Fields(valueOf(d, "class")), named)) {
 			all = append(all, d)
 		}
 	}
@@ -76,9 +76,8 @@ var listsWithoutButton = []string{"/devices/jobs", "/tunnels"}
 
 func TestEveryListFollowsThePattern(t *testing.T) {
 	f := start(t)
-	f.signIn(t)
-	f.withReading(t)
 	org, plain := "?org="+string(f.first.Org.ID), "?org="+string(f.plainOrg(t))
+	f.withReading(t)
 	pages := []string{"/alarms/mutes" + org, "/devices/jobs/commands" + org, "/users" + plain, "/login-service" + plain, "/devices/types" + plain}
 	for address := range f.navigable(t) {
 		pages = append(pages, address)
@@ -89,7 +88,7 @@ func TestEveryListFollowsThePattern(t *testing.T) {
 			continue
 		}
 		page := elements(f.do(t, "GET", address).is(t, http.StatusOK).document(t), "main")[0]
-		heads := elements(page, "list-head")
+		heads := elements(page, ".list-head")
 		if len(heads) != 1 {
 			t.Errorf("%s does not begin with the part \"list head\"", address)
 			continue
@@ -97,12 +96,12 @@ func TestEveryListFollowsThePattern(t *testing.T) {
 		if words := wordsOf(elements(heads[0], "p")[0]); !strings.HasSuffix(words, ".") || strings.Contains(words, ". ") {
 			t.Errorf("%s is not described in one sentence: %q", address, words)
 		}
-		buttons := slices.DeleteFunc(elements(heads[0], "primary"), func(n *html.Node) bool { return n.Data == "button" })
+		buttons := slices.DeleteFunc(elements(heads[0], ".primary"), func(n *html.Node) bool { return n.Data == "button" })
 		if len(buttons) != 1 && !slices.Contains(listsWithoutButton, path) {
 			t.Errorf("%s has %d Add buttons", address, len(buttons))
 		}
-		explained := slices.ContainsFunc(elements(page, "empty"), func(n *html.Node) bool { return len(elements(n, "h2", "p")) >= 2 })
-		if len(elements(page, "tbody", "chosen")) == 0 && !explained {
+		explained := slices.ContainsFunc(elements(page, ".empty"), func(n *html.Node) bool { return len(elements(n, "h2", "p")) >= 2 })
+		if len(elements(page, "tbody", ".chosen")) == 0 && !explained {
 			t.Errorf("%s lists nothing, and does not say what it is for", address)
 		}
 		for _, form := range elements(page, "form") {
@@ -129,7 +128,9 @@ func TestRefusedFormComesBackOpen(t *testing.T) {
 		{"/limits", "limit=org.connections&value=typed", "value"},
 	} {
 		page := f.postQuery(t, tt.path, tt.form).is(t, http.StatusUnprocessableEntity).document(t)
-		typed := func(c *html.Node) bool { return valueOf(c, "name") == tt.field && valueOf(c, "value") == "typed" && !isFolded(c) }
+		typed := func(c *html.Node) bool {
+			return valueOf(c, "name") == tt.field && valueOf(c, "value") == "typed" && !isFolded(c)
+		}
 		if !slices.ContainsFunc(controls(page), typed) {
 			form, _ := url.ParseQuery(tt.form)
 			t.Errorf("%s does not show what was typed: %v", tt.path, form)

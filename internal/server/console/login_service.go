@@ -54,19 +54,19 @@ func (s *server) showLoginService(w http.ResponseWriter, r *http.Request, actor 
 	p.TrialForm = refill(r,
 		input{Name: "user", Label: "User name"},
 		input{Name: "password", Label: "Password", Type: "password", Max: 4096},
-		input{Name: "client", Label: "Client id", Optional: true, Hint: "Empty uses the user name."})
+		input{Name: "client", Label: "Client id", Optional: true, Hint: "If this is empty, the user name is used."})
 	return s.render(w, r, p.status(), "login_service.html", p)
 }
 
 // loginServiceForm returns the form that changes x, or creates a service if x has no name.
 func loginServiceForm(x loginservice.Status) []input {
-	form := []input{{Name: "url", Label: "URL", Type: "url", Max: 2000, Optional: true, Hint: "Empty keeps the present one."}}
-	keep := " Empty keeps what is stored, unless the URL or the CA changes. A single - removes it."
+	form := []input{{Name: "url", Label: "URL", Type: "url", Max: 2000, Optional: true, Hint: "Leave this empty to keep the stored URL."}}
+	keep := " Leave this empty to keep the stored value, unless you change the URL or the CA. Enter - to remove it."
 	if x.Name == "" {
 		form = []input{{Name: "name", Label: "Name", Type: "id", Max: 36}, {Name: "url", Label: "URL", Type: "url", Max: 2000}}
 		keep = ""
 	}
-	return append(form,
+	form = append(form,
 		input{Name: "format", Label: "Format of its answers", Value: x.Format, Choices: []choice{
 			{httpauth.EMQX, "EMQX 5"}, {httpauth.GoAuthStatus, "mosquitto-go-auth: status"},
 			{httpauth.GoAuthJSON, "mosquitto-go-auth: JSON"}, {httpauth.GoAuthText, "mosquitto-go-auth: text"}}},
@@ -76,13 +76,14 @@ func loginServiceForm(x loginservice.Status) []input {
 		input{Name: "body", Label: "Body", Type: "area", Rows: 3, Optional: true,
 			Hint: "A JSON object with placeholders such as ${username}. The default has username, password and clientid." + keep},
 		input{Name: "headers", Label: "Headers", Type: "area", Rows: 3, Optional: true, Secret: true, Hint: "One Name: value per line." + keep},
-		input{Name: "ca", Label: "Its CA", Value: x.CA, Type: "area", Optional: true, Hint: "In PEM, if its certificate is from a private CA."},
-		input{Name: "refusals", Label: "Also refuses with", Value: x.Refusals, Max: 200, Optional: true,
-			Hint: "Further HTTP statuses that mean a wrong login, as in 404, 5xx."},
+		input{Name: "ca", Label: "CA certificate (PEM)", Value: x.CA, Type: "area", Optional: true, Hint: "You need this only if the service's certificate comes from a private CA."},
+		input{Name: "refusals", Label: "Other statuses for a wrong login", Value: x.Refusals, Max: 200, Optional: true,
+			Hint: "List the HTTP statuses that also mean a wrong login, such as 404, 5xx."},
 		input{Name: "adopt", Label: "Accepted clients", Value: strconv.FormatBool(x.Adopt),
 			Choices: []choice{{"false", "Keep asking the service"}, {"true", "Adopt them as MQTT users"}},
 			Hint:    "An adopted client starts a new session, and the service is never asked about it again."},
 	)
+	return foldNamed(form, "method", "encoding", "body", "headers", "ca", "refusals")
 }
 
 // submitLoginService handles the page's forms. A test saves nothing, and shows its result in place.

@@ -64,16 +64,16 @@ func mailServerFields(x mailserver.Settings) []input {
 		x.TLS = "" // so that it follows a change of the port
 	}
 	ways := []choice{{"", "As is usual on the port"}, {mailserver.StartTLS, "STARTTLS (port 587)"}, {mailserver.Implicit, "Implicit TLS, or SSL (port 465)"}}
-	return []input{
+	form := []input{
 		{Name: "server", Label: "Server", Value: x.Server, Max: 260, Example: "smtp.example.com:587"},
 		{Name: "tls", Label: "Encryption", Value: x.TLS, Choices: ways},
 		{Name: "username", Label: "User name", Value: x.Username, Max: 254, Optional: true},
 		password,
 		{Name: "from", Label: "Sender", Value: x.From, Max: 400, Example: "keepmq@example.com"},
 		{Name: "ca", Label: "CA certificate", Value: x.CA, Type: "area", Rows: 2, Max: 32768, Optional: true,
-			Hint: "Only if the mail server's certificate is from your own CA."},
+			Hint: "You need this only if the mail server's certificate comes from a private CA."},
 		{Name: "connections", Label: "Connections", Value: connections, Max: 2, Optional: true,
-			Hint: "The most that are open at one time. The default is 3, which Microsoft 365 allows."},
+			Hint: "At most this many connections are open at one time. The default is 3, which Microsoft 365 allows."},
 		{Name: "tenant", Label: "Microsoft 365 tenant", Value: x.Tenant, Max: 253, Optional: true,
 			Hint: "To sign in with OAuth in place of a password, fill in this or the token URL, the client id and the client secret."},
 		{Name: "token_url", Label: "Token URL", Value: x.TokenURL, Max: 2000, Optional: true, Hint: "For OAuth at another provider."},
@@ -81,6 +81,7 @@ func mailServerFields(x mailserver.Settings) []input {
 		clientSecret,
 		{Name: "scope", Label: "Scope", Value: x.Scope, Max: 1000, Optional: true, Hint: "For OAuth. The default is that of Microsoft 365."},
 	}
+	return foldNamed(form, "ca", "connections", "tenant", "token_url", "client_id", "client_secret", "scope")
 }
 
 func postedMailServer(r *http.Request) (mailserver.Settings, mailserver.Secrets) {

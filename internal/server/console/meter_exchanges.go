@@ -48,10 +48,10 @@ func (s *server) showExchanges(w http.ResponseWriter, r *http.Request, actor iam
 		return err
 	}
 	p.Form = []input{
-		{Name: "device", Label: "Device", Value: q.Get("device")},
+		oneSource.input("Device", q.Get("device")),
 		{Name: "channel", Label: "Channel", Value: q.Get("channel")},
 		{Name: "time", Label: "Time of the exchange", Type: "datetime-local", Value: at.UTC().Format(localTime), At: newMoment(at),
-			Hint: "The right day is enough."},
+			Hint: "The time need not be exact, but the day must be."},
 		{Name: "old_reading", Label: "Last reading of the old meter", Type: "number", Value: q.Get("old"), Hint: hint},
 		{Name: "new_reading", Label: "First reading of the new meter", Type: "number", Value: q.Get("new")},
 	}

@@ -11,6 +11,6 @@ func TestMoveKeyAndExportForIt(t *testing.T) {
 	f.signIn(t)
 	org := string(f.first.Org.ID)
 	f.do(t, "GET", "/server/keys").is(t, http.StatusOK).says(t, "keepmq-move-")
-	f.do(t, "GET", "/settings?org="+org).is(t, http.StatusOK).says(t, "Move key of the receiving server")
+	f.do(t, "GET", "/settings?org="+org).is(t, http.StatusOK).says(t, "Public key of the new server")
 	f.post(t, "/settings/export", url.Values{"org": {org}, "move_key": {"keepmq-move-00"}}).says(t, "not a whole move key")
 }

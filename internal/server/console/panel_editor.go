@@ -50,6 +50,13 @@ type sourceRow struct {
 	Combines bool // which the panel can combine
 }
 
+// Unfolded reports whether the folded settings have a value, or may have a mistake. The size is set by dragging, too.
+func (p panelPage) Unfolded() bool {
+	control := p.Options.Control
+	typed := p.Title + p.Unit + p.Decimals + p.Min + p.Max + p.Options.Interval + control.On + control.Off
+	return p.Wrong != "" || typed != "" || len(p.Thresholds) > 0 || control.Confirm || slices.ContainsFunc(p.OptionLists(), input.isUnusual)
+}
+
 // ThresholdRows returns the thresholds, and a row to add another with.
 func (p panelPage) ThresholdRows() []thresholdRow {
 	if len(p.Thresholds) >= dashboard.MaxThresholds {

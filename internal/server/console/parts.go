@@ -10,8 +10,7 @@ import (
 // functions are what templates may call.
 var functions = template.FuncMap{"grouped": grouped, "amount": amount, "size": sizeWords, "reachTables": reachTables, "icon": icon,
 	"sentence": sentence, "role": rbac.Title, "confirm": newConfirm, "time": newMoment, "ago": ago, "day": dayElement, "reachCell": reachCell,
-	"metadata": metadataFields,
-	"list": newListHead, "empty": newEmpty}
+	"metadata": metadataFields, "list": newListHead, "empty": newEmpty, "firstFields": firstFields, "fold": newFold}
 
 // What the templates in templates/parts are given.
 type (
@@ -39,6 +38,11 @@ type (
 		Max                      int      // characters; 0: 512
 		List                     string   // the id of a <datalist> that proposes values
 		At                       moment   // of a date or time field: Value as an instant, for assets/time.js
+		Placeholder              string   // what an empty field means
+		Proposes                 []string // of a deviceField: the kinds that it takes
+		Folded                   bool     // it is rarely needed: see folds.go
+		Usual                    string   // of a folded one: the value that leaves its fold closed
+		When, Does               string   // it is shown only for these values of the form's lists "when" and "does"
 		Optional                 bool
 		Secret                   bool // never sent back to the browser
 	}

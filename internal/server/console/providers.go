@@ -30,8 +30,7 @@ func (s *server) providers(w http.ResponseWriter, r *http.Request, actor iam.Act
 	if p.Providers, err = s.registry.People.SignInProviders(r.Context(), actor, p.Org.ID); err != nil {
 		return err
 	}
-	defaults := people.SignInProvider{GroupsClaim: "groups", Scopes: []string{"profile", "email"}, Days: people.DefaultMembershipDays}
-	p.Form = refill(r, append([]input{{Name: "name", Label: "Name", Type: "id"}}, providerForm(defaults)...)...)
+	p.Form = refill(r, append([]input{{Name: "name", Label: "Name", Type: "id"}}, providerForm(usualProvider)...)...)
 	return s.render(w, r, p.status(), "providers.html", p)
 }
 
@@ -63,6 +62,9 @@ func (s *server) changeProvider(r *http.Request, actor iam.Actor, org auth.OrgID
 	return err
 }
 
+// usualProvider has the settings that a new provider starts with.
+var usualProvider = people.SignInProvider{GroupsClaim: "groups", Scopes: []string{"profile", "email"}, Days: people.DefaultMembershipDays}
+
 // providerForm returns the fields for the settings of p.
 func providerForm(p people.SignInProvider) []input {
 	roles := make([]string, len(p.Roles))
@@ -71,18 +73,21 @@ func providerForm(p people.SignInProvider) []input {
 	}
 	secretHint := ""
 	if p.HasSecret() {
-		secretHint = "Leave empty to keep the present one."
+		secretHint = "Leave this empty to keep the stored secret."
 	}
 	return []input{
 		{Name: "issuer", Label: "Issuer URL", Type: "url", Value: p.Issuer},
 		{Name: "client", Label: "Client id", Value: p.ClientID},
 		{Name: "secret", Label: "Client secret", Type: "password", Max: 1000, Optional: true, Hint: secretHint},
 		{Name: "roles", Label: "Roles", Type: "area", Value: strings.Join(roles, "\n"),
-			Hint: "One GROUP=ROLE per line. The first match counts.", Example: "engineers=member"},
-		{Name: "claim", Label: "Groups claim", Value: p.GroupsClaim},
-		{Name: "scopes", Label: "Scopes besides openid", Value: strings.Join(p.Scopes, " "), Optional: true},
-		{Name: "factors", Label: "Values of amr or acr that count as a second factor", Value: strings.Join(p.SecondFactor, " "), Optional: true},
-		{Name: "days", Label: "Days that a membership holds after a sign-in", Value: strconv.Itoa(p.Days), Optional: true},
+			Hint: "Write one GROUP=ROLE on each line. A person gets the role of the first line that matches.", Example: "engineers=member"},
+		{Name: "claim", Label: "Groups claim", Value: p.GroupsClaim, Hint: "This claim of the ID token lists the groups of a person."},
+		{Name: "scopes", Label: "Scopes besides openid", Value: strings.Join(p.Scopes, " "),
+			Usual: strings.Join(usualProvider.Scopes, " "), Optional: true, Folded: true},
+		{Name: "factors", Label: "Values of amr or acr that count as a second factor", Value: strings.Join(p.SecondFactor, " "),
+			Optional: true, Folded: true},
+		{Name: "days", Label: "Days that a membership lasts after a sign-in", Value: strconv.Itoa(p.Days), Usual: strconv.Itoa(usualProvider.Days),
+			Optional: true, Folded: true},
 	}
 }
 

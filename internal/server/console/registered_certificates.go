@@ -23,9 +23,12 @@ type registeredList struct {
 func (s *server) registeredCertificates(r *http.Request, actor iam.Actor, org auth.OrgID) (l registeredList, err error) {
 	l.Device = strings.TrimSpace(r.URL.Query().Get("device"))
 	l.Form = []input{
-		{Name: "holder", Label: "Device, as TYPE:ID", Max: auth.MaxDeviceName, Value: r.PostFormValue("holder")},
+		oneDevice("holder").input("Device", r.PostFormValue("holder")),
 		// It is not filled in again, because a private key may have been pasted.
 		{Name: "certificate", Label: "SHA-256 fingerprint, or the certificate as PEM", Type: "area", Max: 10_000},
+	}
+	if name, err := s.namedDevice(r, actor, org, "device"); err == nil { // an unknown one matches nothing
+		l.Device = name
 	}
 	page := iam.Page{After: r.URL.Query().Get("registered_after"), Limit: 20}
 	l.Items, l.Next, err = s.registry.Certificates.Registrations(r.Context(), actor, org, certificates.RegisteredFilter{Device: l.Device}, page)
@@ -35,7 +38,7 @@ func (s *server) registeredCertificates(r *http.Request, actor iam.Actor, org au
 // changeRegistered registers, unregisters or revokes one certificate.
 func (s *server) changeRegistered(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
 	ctx, text := r.Context(), strings.TrimSpace(r.PostFormValue("certificate"))
-	done := "saved"
+	done, holder := "saved", ""
 	switch do := r.PostFormValue("do"); {
 	case text == "": // a revocation without it would cover the organisation
 		err = errs.E(errs.Invalid, "enter the certificate's fingerprint")
@@ -44,7 +47,10 @@ func (s *server) changeRegistered(w http.ResponseWriter, r *http.Request, actor 
 		if strings.Contains(text, "-----") {
 			x = certificates.Registration{PEM: text}
 		}
-		x.Device.Type, x.Device.ID, _ = strings.Cut(posted(r, "holder"), ":")
+		if holder, err = s.namedDevice(r, actor, org.ID, "holder"); err != nil {
+			break
+		}
+		x.Device = records.SplitName(holder)
 		_, err = s.registry.Certificates.Register(ctx, actor, org.ID, []certificates.Registration{x})
 	case do == "unregister":
 		err = s.registry.Certificates.Unregister(ctx, actor, org.ID, text)
@@ -61,5 +67,5 @@ func (s *server) changeRegistered(w http.ResponseWriter, r *http.Request, actor 
 	if err != nil {
 		return err
 	}
-	return leadTo(w, r, "/certificates", org.ID, done, "device", posted(r, "holder"))
+	return leadTo(w, r, "/certificates", org.ID, done, "device", holder)
 }

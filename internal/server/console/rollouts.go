@@ -79,28 +79,53 @@ func (s *server) renderRollouts(w http.ResponseWriter, r *http.Request, actor ia
 		}
 	}
 	if len(versions) > 0 {
-		usual := rollout.Plan{}.WithDefaults()
-		p.Form = refill(r, input{Name: "artifact", Label: "Artifact", Choices: versions, Value: r.FormValue("artifact")},
-			input{Name: "groups", Label: "Groups", Hint: "Give groups, a type, a condition or several", Optional: true},
-			input{Name: "type", Label: "Device type", Optional: true},
-			input{Name: "where", Label: "Condition", Example: `firmware != "2.4.0"`, Max: 1000, Optional: true},
-			input{Name: "keep", Label: "Devices that are added later", Choices: []choice{{"no", "Leave them"}, {"yes", "Update them too"}}},
-			input{Name: "phases", Label: "Phases", Value: usual.Phases},
-			input{Name: "soak", Label: "Soak", Hint: "How long devices must stay healthy", Value: usual.Soak},
-			input{Name: "timeout", Label: "Timeout", Hint: "For the download, and again for the installation", Value: usual.Timeout},
-			input{Name: "max_failures", Label: "Tolerated failures", Hint: "A number or a share", Example: "2%", Value: usual.MaxFailures},
-			input{Name: "on_failure", Label: "Beyond that", Choices: []choice{{"back", "Roll back"}, {"halt", "Halt"}}},
-			input{Name: "window", Label: "Maintenance window", Example: "Mon-Fri 22:00-04:00 Europe/Berlin", Optional: true},
-			input{Name: "fallback", Label: "Fallback version", Hint: "If a device's earlier one is unknown", Optional: true},
-			input{Name: "force", Label: "Devices that had this version before", Choices: []choice{{"no", "Leave them"}, {"yes", "Update them again"}}},
-			input{Name: "confirm", Label: "Consent", Choices: []choice{{"no", "Not needed"}, {"yes", "Each hawkBit device must confirm"}}})
+		p.Form = refill(r, rolloutFields(versions, r.FormValue("artifact"))...)
 	}
 	return s.render(w, r, p.status(), "rollouts.html", p)
+}
+
+// rolloutDevices is the field for the devices that a rollout updates.
+var rolloutDevices = deviceField{Name: "devices", Devices: maxNamed, Groups: maxChoices, Type: true, All: true}
+
+// Hints for the settings that rollouts and edge fleets share.
+const (
+	phasesHint   = "Each number or percentage says how many devices have the update after that phase."
+	soakHint     = "The next phase starts when the devices have stayed healthy for this long."
+	failuresHint = "It stops when more devices fail. Give a number or a percentage"
+)
+
+func rolloutFields(versions []choice, version string) []input {
+	usual := rollout.Plan{}.WithDefaults()
+	devices := rolloutDevices.input("Devices", "")
+	devices.Optional = true // a condition is enough
+	where := conditionInput("")
+	where.Example = `firmware != "2.4.0"`
+	form := []input{
+		{Name: "artifact", Label: "Firmware", Choices: versions, Value: version},
+		devices,
+		{Name: "phases", Label: "Phases", Hint: phasesHint, Value: usual.Phases},
+		{Name: "soak", Label: "Wait between phases", Hint: soakHint, Value: usual.Soak},
+	}
+	return append(form, folded(
+		where,
+		input{Name: "keep", Label: "Devices that are added later", Choices: []choice{{"no", "Leave them"}, {"yes", "Update them too"}}},
+		input{Name: "timeout", Label: "Timeout", Hint: "A device has this long to download, and this long again to install.",
+			Value: usual.Timeout, Usual: usual.Timeout},
+		input{Name: "max_failures", Label: "Tolerated failures", Hint: failuresHint, Example: "2%", Value: usual.MaxFailures, Usual: usual.MaxFailures},
+		input{Name: "on_failure", Label: "If more devices fail", Choices: []choice{{"back", "Roll back"}, {"halt", "Halt"}}},
+		input{Name: "window", Label: "Maintenance window", Hint: "Updates start only in these hours", Example: "Mon-Fri 22:00-04:00 Europe/Berlin", Optional: true},
+		input{Name: "fallback", Label: "Fallback version", Hint: "A device rolls back to this version if its previous one is not known.", Optional: true},
+		input{Name: "force", Label: "Devices that had this version before", Choices: []choice{{"no", "Leave them"}, {"yes", "Update them again"}}},
+		input{Name: "confirm", Label: "Consent", Choices: []choice{{"no", "Not needed"}, {"yes", "Each hawkBit device must confirm"}}})...)
 }
 
 // changeRollouts starts a rollout, or gives one an order.
 func (s *server) changeRollouts(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
 	var x rollout.Rollout
+	chosen, err := s.deviceFinder(actor, f.Org).posted(r, rolloutDevices, deviceChoice{})
+	if err != nil {
+		return showRefusal(w, r, actor, err, s.showRollouts, said{})
+	}
 	again := s.showRollouts
 	if id := posted(r, "id"); id != "" {
 		order, skip := strings.CutSuffix(posted(r, "do"), "-skip")
@@ -108,12 +133,12 @@ func (s *server) changeRollouts(w http.ResponseWriter, r *http.Request, actor ia
 		again = s.showRollout
 	} else if posted(r, "do") == "preview" {
 		var preview rollout.Preview
-		preview, err = s.Rollouts.Preview(r.Context(), actor, f.Org.ID, postedPlan(r))
+		preview, err = s.Rollouts.Preview(r.Context(), actor, f.Org.ID, postedPlan(r, chosen))
 		if err == nil {
 			return s.renderRollouts(w, r, actor, rolloutsPage{Preview: &preview})
 		}
 	} else {
-		x, err = s.Rollouts.Start(r.Context(), actor, f.Org.ID, postedPlan(r))
+		x, err = s.Rollouts.Start(r.Context(), actor, f.Org.ID, postedPlan(r, chosen))
 	}
 	if err != nil {
 		return showRefusal(w, r, actor, err, again, said{})
@@ -121,9 +146,10 @@ func (s *server) changeRollouts(w http.ResponseWriter, r *http.Request, actor ia
 	return redirect(w, r, pageOf("/rollouts/one", f.Org.ID, "id", x.ID))
 }
 
-func postedPlan(r *http.Request) rollout.Plan {
-	return rollout.Plan{Artifact: posted(r, "artifact"), Type: posted(r, "type"), Where: posted(r, "where"),
-		Groups: strings.Fields(strings.ReplaceAll(posted(r, "groups"), ",", " ")), Phases: posted(r, "phases"), Soak: posted(r, "soak"),
+func postedPlan(r *http.Request, chosen deviceChoice) rollout.Plan {
+	return rollout.Plan{Artifact: posted(r, "artifact"), Type: chosen.Type, Where: posted(r, "where"),
+		Devices: chosen.Devices, Groups: chosen.Groups, All: chosen.All && posted(r, "where") == "",
+		Phases: posted(r, "phases"), Soak: posted(r, "soak"),
 		MaxFailures: posted(r, "max_failures"), OnFailure: posted(r, "on_failure"), Window: posted(r, "window"), Fallback: posted(r, "fallback"),
 		Timeout: posted(r, "timeout"), Force: posted(r, "force") == "yes", Confirm: posted(r, "confirm") == "yes",
 		Keep: posted(r, "keep") == "yes"}

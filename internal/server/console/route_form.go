@@ -30,11 +30,11 @@ const (
 )
 
 var routeKinds = []routeKind{
-	{"postgres", "PostgreSQL", "postgres://db.example.com:5432/plant", "username password table layout ca", ""},
-	{"kafka", "Kafka", kafkaExample, "username password ca", kafkaSignIn + " delivery"},
-	{"influxdb", "InfluxDB", "influxdb2://influx.example.com/bucket?org=acme", "username password table ca", "fields"},
+	{"postgres", "PostgreSQL", "postgres://db.example.com:5432/plant", "username password table", "layout ca"},
+	{"kafka", "Kafka", kafkaExample, "username password", "ca " + kafkaSignIn + " delivery"},
+	{"influxdb", "InfluxDB", "influxdb2://influx.example.com/bucket?org=acme", "username password table", "ca fields"},
 	{"s3", "S3", "s3://bucket/folder", "username password layout", "region ca"},
-	{"https", "A web service", "https://example.com/in", "username password ca", "batch_size"},
+	{"https", "A web service", "https://example.com/in", "username password", "ca batch_size"},
 	{"topic", "Another topic", "", "", ""},
 	{fromKafka, "A topic, from Kafka", "", "username password ca", kafkaSignIn},
 }
@@ -53,20 +53,22 @@ func kindOfRoute(r *http.Request, spec route.Spec) routeKind {
 	return routeKind{}
 }
 
+// routedDevices is the field for the devices whose events a route takes. A route stores them as a filter and a condition.
+var routedDevices = deviceField{Name: "devices", Devices: 50, Type: true}
+
 // A routeForm is the form that creates or changes a route, with the result of its preview.
 type routeForm struct {
 	Kind       routeKind
 	Source     *input // chooses what a new route takes; nil: From says it
-	Picker     devicePicker
+	Devices    input  // belongs to Source
 	From       input
 	Main, More []input
-	MoreOpen   bool
 	Tested     string // what the test of the connection has found
 	Previewed  bool
 	Trials     []route.Trial
 }
 
-func (s *server) newRouteForm(r *http.Request, actor iam.Actor, page frame, spec route.Spec) (f routeForm, err error) {
+func newRouteForm(r *http.Request, page frame, spec route.Spec) (f routeForm) {
 	f.Kind = kindOfRoute(r, spec)
 	topic := "topic:alerts/all"
 	if page.Org.Profile == records.ProfileIoT2 {
@@ -78,9 +80,10 @@ func (s *server) newRouteForm(r *http.Request, actor iam.Actor, page frame, spec
 	}
 	f.Main = []input{{Name: "to", Label: "Address", Called: "URL", Value: spec.To, Max: 2000, Example: cmp.Or(f.Kind.example, topic)}}
 	f.More = []input{
-		{Name: "where", Label: "Condition", Value: spec.Where, Max: 4096, Optional: true, Hint: "In JSONata", Example: "celsius > 80"},
+		{Name: "where", Label: "Condition", Value: spec.Where, Max: 4096, Optional: true,
+			Hint: "Only messages that match this JSONata expression are sent", Example: "celsius > 80"},
 		{Name: "transform", Label: "New payload", Value: spec.Transform, Type: "area", Rows: 2, Optional: true,
-			Hint: "In JSONata", Example: `{"hot": celsius}`},
+			Hint: "This JSONata expression makes the payload that is sent", Example: `{"hot": celsius}`},
 	}
 	for _, in := range routeOptions(spec) {
 		if slices.Contains(strings.Fields(f.Kind.usual), in.Name) {
@@ -91,14 +94,12 @@ func (s *server) newRouteForm(r *http.Request, actor iam.Actor, page frame, spec
 	}
 	if spec.From == "" && f.Kind.Name != "" && f.Kind.Name != fromKafka {
 		f.From.Optional = true // it may be hidden
-		if f.Source, err = s.routeSources(r, actor, page); err != nil {
-			return f, err
-		}
-		f.Picker, err = s.newPicker(r, actor, page.Org.ID)
+		f.Source = routeSources(r, page)
+		f.Devices = routedDevices.input("Devices", posted(r, routedDevices.Name))
+		f.Devices.Optional = true
 	}
-	f.From, f.Main, f.More = refill(r, f.From)[0], refill(r, f.Main...), refill(r, f.More...)
-	f.MoreOpen = slices.ContainsFunc(f.More, func(in input) bool { return in.Value != "" })
-	return f, err
+	f.From, f.Main, f.More = refill(r, f.From)[0], refill(r, f.Main...), refill(r, folded(f.More...)...)
+	return f
 }
 
 // exampleFilter returns a topic filter that the organisation's profile allows.
@@ -110,27 +111,33 @@ func (f frame) exampleFilter() string {
 }
 
 // routeSources returns the choice of what a new route takes.
-func (s *server) routeSources(r *http.Request, actor iam.Actor, page frame) (*input, error) {
+func routeSources(r *http.Request, page frame) *input {
 	in := &input{Name: "source", Label: "Send", Value: posted(r, "source")}
-	types, err := s.typeChoices(r, actor, page)
 	if len(page.topics.EventFilters("+")) == 1 {
 		in.Choices = append(in.Choices, choice{"events", "The events of all devices"})
 	}
-	for _, t := range types {
-		if len(page.topics.EventFilters(t.Value)) > 0 {
-			in.Choices = append(in.Choices, choice{"type:" + t.Value, "The events of the type " + t.Words})
-		}
-	}
 	if page.topics.HasDevices() {
-		in.Choices = append(in.Choices, choice{"picked", "The events of devices that I pick"})
+		in.Choices = append(in.Choices, choice{"picked", "The events of some devices, or of a type"})
 	}
 	in.Choices = append(in.Choices, choice{"all", "All messages"}, choice{"filter", "The messages of a topic filter"})
-	return in, err
+	return in
 }
 
 // postedSource returns the filter and the condition that select what the form has chosen.
-func postedSource(r *http.Request, page frame) (from, condition string, err error) {
+func (s *server) postedSource(r *http.Request, actor iam.Actor, page frame) (from, condition string, err error) {
 	source, typ, _ := strings.Cut(posted(r, "source"), ":")
+	var chosen deviceChoice
+	if source == "picked" {
+		if chosen, err = s.deviceFinder(actor, page.Org).posted(r, routedDevices, deviceChoice{}); err != nil {
+			return "", "", err
+		}
+	}
+	if chosen.Type != "" {
+		if _, err := s.registry.Devices.DeviceType(r.Context(), actor, page.Org.ID, chosen.Type); optional(err) != nil {
+			return "", "", routedDevices.refuse("%s", errs.Message(err))
+		}
+		source, typ = "type", chosen.Type
+	}
 	from = "#" // a route has one filter, so the condition must do if a type has several
 	if filters := page.topics.EventFilters(cmp.Or(typ, "+")); len(filters) == 1 {
 		from = filters[0]
@@ -145,9 +152,9 @@ func postedSource(r *http.Request, page frame) (from, condition string, err erro
 		}
 		return from, condition, nil
 	case "picked":
-		names, _ := json.Marshal(r.PostForm["pick"]) // so do several
-		if n := len(r.PostForm["pick"]); n == 0 || n > maxOffered {
-			return "", "", errs.E(errs.Invalid, "source: tick 1 to %d devices, or choose their type", maxOffered)
+		names, _ := json.Marshal(chosen.Devices) // so do several
+		if len(chosen.Devices) == 0 {
+			return "", "", routedDevices.refuse("enter %s", routedDevices.takes())
 		}
 		return from, `($deviceType & ":" & $device) in ` + string(names), nil
 	}
@@ -157,7 +164,7 @@ func postedSource(r *http.Request, page frame) (from, condition string, err erro
 // routeOptions returns the fields of all destinations.
 func routeOptions(spec route.Spec) []input {
 	o := spec.Options
-	password := "The password, token or secret key. It is sealed, and never shown."
+	password := "Enter the password, token or secret key. It is stored encrypted and never shown again."
 	if spec.To != "" {
 		password = "Leave it empty to keep the stored one."
 	}
@@ -180,22 +187,22 @@ func routeOptions(spec route.Spec) []input {
 			Choices: []choice{{"", "Exactly once"}, {destination.AtLeastOnce, "At least once, without transactions"}}},
 		{Name: "certificate", Label: "Client certificate (PEM)", Value: o.Certificate, Type: "area", Rows: 2, Optional: true},
 		{Name: "key", Label: "Its private key (PEM)", Type: "area", Rows: 2, Secret: true, Optional: true,
-			Hint: "It is sealed, and never shown. Leave it empty to keep a stored one."},
+			Hint: "It is stored encrypted and never shown again. Leave this empty to keep the stored key."},
 		{Name: "fields", Label: "Field for texts", Value: o.Fields, Optional: true,
 			Choices: []choice{{"", "CHANNEL_text"}, {destination.SharedFields, "CHANNEL, unless it holds numbers"}}},
 		{Name: "batch_size", Label: "Batch size", Value: o.Specific()["batch_size"], Type: "whole", Optional: true,
-			Hint: "The most messages in a request, up to 500."},
+			Hint: "One request has at most this many messages. The maximum is 500."},
 		{Name: "region", Label: "Region", Value: o.Region, Optional: true},
 		{Name: "ca", Label: "CA certificate (PEM)", Value: o.CA, Type: "area", Rows: 3, Optional: true,
-			Hint: "Needed if the other side's certificate comes from a private CA."},
+			Hint: "You need this only if the destination's certificate comes from a private CA."},
 	}
 }
 
-func postedRoute(r *http.Request, page frame) (route.Spec, error) {
+func (s *server) postedRoute(r *http.Request, actor iam.Actor, page frame) (route.Spec, error) {
 	var bad iam.Mistakes
 	batchSize, err := postedInt(r, "batch_size")
 	bad.Add(err)
-	from, where, err := postedSource(r, page)
+	from, where, err := s.postedSource(r, actor, page)
 	bad.Add(err)
 	own := posted(r, "where")
 	if where == "" {

@@ -252,7 +252,7 @@ func (s *server) fleetRoutes(mux *http.ServeMux) {
 	mux.Handle("POST /tunnels", s.person(with(s.formOrg, s.changeTunnels)))
 	mux.Handle("GET /devices.csv", s.fileFor(with(s.queryOrg, s.downloadDevices)))
 	mux.Handle("GET /devices/history.csv", s.fileFor(with(s.queryOrg, s.downloadHistory)))
-	mux.Handle("POST /devices/pick", s.person(with(s.formOrg, s.searchPicker)))
+	mux.Handle("POST /devices/pick", s.person(with(s.ofOrg, s.proposeDevices)))
 	mux.Handle("GET /devices/new", s.person(s.newDevice))
 	mux.Handle("POST /devices/new", s.person(with(s.formOrg, s.makeDevice)))
 	mux.Handle("GET /devices/handover", s.person(with(s.ofOrg, s.handOverDevice)))

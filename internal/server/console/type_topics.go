@@ -178,7 +178,7 @@ func (s *server) showTopics(w http.ResponseWriter, r *http.Request, p topicsPage
 		templates("commands", "Commands", "They are not recorded.", "cmd/{device}/{command}"),
 		templates("replies", "Replies to commands", "", "reply/{device}/{command}"),
 		input{Name: "register", Label: "Register new devices, up to", Type: "whole", Hint: "With 0, you create each device yourself.", Max: 7},
-		input{Name: "confine", Label: "A device's own credential",
+		input{Name: "confine", Label: "A device's own credential", Folded: true,
 			Choices: []choice{{"", "follows the topic rules"}, {"yes", "is confined to its own topics"}}})
 	p.Options = []input{
 		{Name: "prefix", Label: "Prefix of the preset's topics", Max: 100, Optional: true},

@@ -100,8 +100,10 @@ func (r Rule) check() error {
 	refuse(len(r.Equals) > reading.MaxText || !safetext.IsLine(r.Equals, reading.MaxText),
 		fmt.Sprintf("equals must be one line of at most %d bytes, as the texts in the history are", reading.MaxText))
 	refuse(r.Equals != "" && r.Hysteresis != 0, "equals takes no hysteresis")
-	refuse(r.Above != nil && r.Below != nil && *r.Below+r.Hysteresis > *r.Above-r.Hysteresis,
-		"below must be less than above, by at least twice the hysteresis")
+	if r.Above != nil && r.Below != nil {
+		refuse(*r.Below > *r.Above, "below must be less than above: the alarm is raised outside the range between them")
+		refuse(*r.Below <= *r.Above && *r.Below+r.Hysteresis > *r.Above-r.Hysteresis, "the hysteresis must be at most half as large as the range")
+	}
 	refuse(r.Rate != nil && *r.Rate <= 0, "the rate must be greater than 0; it applies to changes in both directions")
 	refuse(r.Hysteresis < 0 || r.Rate != nil && *r.Rate > 0 && *r.Rate <= r.Hysteresis,
 		"the hysteresis must not be negative, and a rate must be greater than it")

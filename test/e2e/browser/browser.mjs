@@ -95,6 +95,15 @@ export async function section(page, name) {
   await link.click();
 }
 
+// add presses a button that opens a form.
+export const add = (page, words) => page.locator("details.add:not([open]) > summary", { hasText: words }).click();
+
+// unfold opens the folded settings of the forms that are shown.
+export async function unfold(page) {
+  const closed = page.locator("details.fold:not([open]) > summary:visible");
+  while (await closed.count()) await closed.first().click();
+}
+
 // mailWith waits for an e-mail in params.letters that has a text in its subject or in a link.
 export async function mailWith(text) {
   for (const end = Date.now() + patience; Date.now() < end; await new Promise((done) => setTimeout(done, 50))) {

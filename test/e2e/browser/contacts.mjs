@@ -1,6 +1,6 @@
 // An alarm escalates to somebody without an account, who acknowledges it on a phone. Then it is muted, and a customer subscribes.
 import { call, event, params, report } from "../clients/lib.mjs";
-import { addMailContact, browser, context, mailedLink, mqtt, open, section, shot, signIn } from "./browser.mjs";
+import { add, addMailContact, browser, context, mailedLink, mqtt, open, section, shot, signIn, unfold } from "./browser.mjs";
 
 const page = await open(await context({ colorScheme: "light", timezoneId: "America/Chicago" }));
 const follow = (on, name) => on.getByRole("link", { name, exact: true }).first().click();
@@ -21,7 +21,9 @@ await page.getByRole("row", { name: "a test" }).getByText("delivered").waitFor()
 await shot(page, "contact");
 
 await section(page, "Alarms");
-await fill({ name: "Too warm", channel: "celsius", above: "8", after1: "1 s", escalate1: "night-shift" });
+await add(page, "Add a rule");
+await unfold(page);
+await fill({ name: "Too warm", channel: "celsius", value: "8", after1: "1 s", escalate1: "night-shift" });
 await page.getByText("Who will be told: night-shift after 1s").waitFor();
 await press(page, "Create rule");
 const device = mqtt.connect(`mqtts://localhost:${params.port}`, {

@@ -1,6 +1,6 @@
 // An owner gives a customer an account for two devices, and she opens her invitation.
 import { params, report } from "../clients/lib.mjs";
-import { browser, context, open, path, section, shot, signIn } from "./browser.mjs";
+import { add, browser, context, open, path, section, shot, signIn } from "./browser.mjs";
 
 const page = await open(await context({ colorScheme: "light" }));
 const press = (name, on = page) => on.getByRole("button", { name, exact: true }).click();
@@ -9,6 +9,7 @@ const follow = (name) => page.getByRole("link", { name, exact: true }).first().c
 await signIn(page, params.signIn);
 await follow("Devices");
 await section(page, "Groups");
+await add(page, "Add a group");
 await page.getByLabel(/^Name/).fill("Café Müller");
 report("proposed", await page.getByLabel("Short name").inputValue());
 await page.getByLabel("Short name").fill("café");
@@ -19,10 +20,8 @@ await shot(page, "group-mistakes");
 await page.getByLabel("Short name").fill("mueller");
 await page.getByLabel("Condition").fill("");
 await press("Create");
-await page.getByLabel("cold-1").check();
-await page.getByLabel("Search the list").fill("cold-3");
-await page.getByLabel("cold-2").waitFor({ state: "detached" });
-await page.getByLabel("Pasted names").fill("cold-2");
+await page.locator("[name=devices]").fill("cold-1, cold-2");
+await page.locator('datalist option[value="cold-1, cold-2"]').waitFor({ state: "attached" });
 await shot(page, "picker");
 await press("Add to group");
 await follow("Invite a customer");

@@ -2,7 +2,7 @@
 // account that is limited to one group, and by a link.
 import { createRequire } from "node:module";
 import { event, params, report } from "../clients/lib.mjs";
-import { browser, context, mqtt, open, signIn, shot } from "./browser.mjs";
+import { browser, context, mqtt, open, shot, signIn, unfold } from "./browser.mjs";
 
 const axe = createRequire(new URL("../clients/", import.meta.url))("axe-core").source;
 const page = await open(await context({ colorScheme: "light", viewport: { width: 1440, height: 1100 } }));
@@ -82,8 +82,14 @@ await page.getByLabel("Name of the dashboard").fill("Cold chain");
 await previewed();
 await button("Save panel").click();
 
-await addPanel("Bars", "All of type fridge", () => page.getByLabel("Above").first().fill("8"));
-await addPanel("Gauge", "cold-2", () => page.getByLabel("Title").fill("Rival's fridge"));
+await addPanel("Bars", "All of type fridge", async () => {
+  await unfold(page);
+  await page.getByLabel("Above").first().fill("8");
+});
+await addPanel("Gauge", "cold-2", async () => {
+  await unfold(page);
+  await page.getByLabel("Title").fill("Rival's fridge");
+});
 await addPanel("Map", "All of type fridge");
 report("panels", await titles(page));
 

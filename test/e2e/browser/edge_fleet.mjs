@@ -2,7 +2,7 @@
 import { spawn } from "node:child_process";
 import { createRequire } from "node:module";
 import { params, report } from "../clients/lib.mjs";
-import { browser, context, open, signIn, shot, section } from "./browser.mjs";
+import { add, browser, context, open, section, shot, signIn, unfold } from "./browser.mjs";
 
 const axe = createRequire(new URL("../clients/", import.meta.url))("axe-core").source;
 const page = await open(await context({ colorScheme: "light" }));
@@ -29,17 +29,20 @@ await signIn(page, params.signIn);
 const device = page.getByRole("link", { name: "sensor:sensor-1" });
 for (let i = 0; i < 500 && !(await device.count()); i++) await page.goto(new URL("/edge", params.console).href);
 await section(page, "Edge fleets");
+await add(page, "Add a fleet");
 const template = page.locator("textarea[name=text]");
 await template.fill("backlog: ${order}\n");
 await page.getByLabel("Name", { exact: true }).fill("sensors");
-await page.getByLabel("Device type").fill("sensor");
-await page.getByLabel("Soak").fill("0s");
+await page.locator("[name=devices]").fill("type sensor");
+await page.getByLabel("Wait between phases").fill("0s");
 await press("Check");
 await sees("1 cannot get it");
 await look("fleet-check");
 
+await unfold(page);
 await page.locator("select[name=skip_invalid]").selectOption("yes");
 await press("Roll out");
+await add(page, "Set variables");
 await page.getByLabel("Rows from a spreadsheet").fill("device\torder\nsensor-1\tin-order\n");
 await press("Set variables");
 await sees("1 of 2 devices run revision 1");
@@ -65,6 +68,7 @@ await page.locator("textarea[name=csv]").fill("Register\tName\tScale\n40011\t<b>
 await page.locator("input[name=address]").fill("modbus://127.0.0.1:1");
 await press("Import");
 await sees("as most manuals count, holding 10");
+await unfold(page);
 await page.locator("select[name=numbering]").selectOption("40001");
 await press("Import");
 await sees(/name: unsaved[^]*name: b_Energy_b, holding: 10, scale: 0.01/);
@@ -77,7 +81,7 @@ await page.getByRole("link", { name: "sensors", exact: true }).click();
 await sees("Invalid 1");
 await page.getByText("Delete", { exact: true }).click();
 await press("Delete the fleet");
-await sees("There is no fleet yet");
+await sees("No fleets yet");
 
 report("complaints", page.complaints);
 report("too wide", wide);

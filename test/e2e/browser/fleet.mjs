@@ -2,7 +2,7 @@
 // is offline and mends that, sets an alarm and gets its mail, and disables a selection.
 import { readFileSync } from "node:fs";
 import { call, event, params, report, within } from "../clients/lib.mjs";
-import { addMailContact, browser, context, mailWith, mqtt, open, path, signIn } from "./browser.mjs";
+import { add, addMailContact, browser, context, mailWith, mqtt, open, path, signIn } from "./browser.mjs";
 
 const page = await open(await context({ colorScheme: "light" }));
 const menu = (name) => page.getByRole("navigation", { name: "Console" }).getByRole("link", { name, exact: true }).click();
@@ -50,7 +50,8 @@ await menu("Alerts");
 await section("Contacts");
 await addMailContact(page, "night", "night@example.com");
 await section("Alarms");
-for (const [name, value] of Object.entries({ name: "Too warm", channel: "celsius", above: "8" })) await page.locator(`.rule-form [name=${name}]`).fill(value);
+await add(page, "Add a rule");
+for (const [name, value] of Object.entries({ name: "Too warm", channel: "celsius", value: "8" })) await page.locator(`#new [name=${name}]`).fill(value);
 await press("Create rule");
 await menu("Overview");
 await page.getByText("No active alarms").waitFor();

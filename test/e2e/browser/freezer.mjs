@@ -1,7 +1,7 @@
 // Somebody wants to be told of a warm freezer, on a server without e-mail. They only follow links, and make the usual mistakes.
 import { createRequire } from "node:module";
 import { call, event, params, report } from "../clients/lib.mjs";
-import { addMailContact, browser, context, mqtt, open, signIn, shot } from "./browser.mjs";
+import { addMailContact, browser, context, mqtt, open, shot, signIn, unfold } from "./browser.mjs";
 
 const axe = createRequire(new URL("../clients/", import.meta.url))("axe-core").source;
 const page = await open(await context({ colorScheme: "light" }));
@@ -21,11 +21,12 @@ async function testMail(answer) {
 await signIn(page, params.signIn);
 await follow("sensor-1");
 await follow("Add an alarm");
-report("filled in", await Promise.all(["channel", "device", "type"].map((name) => field(name).inputValue())));
-await fill({ name: "Warm freezer", channel: "temperature", above: "warm", delay: "10" });
+report("filled in", await Promise.all(["channel", "devices"].map((name) => field(name).inputValue())));
+await unfold(page);
+await fill({ name: "Warm freezer", channel: "temperature", value: "warm", delay: "10" });
 await press("Create rule");
 report("marked", await page.locator("[aria-invalid]").evaluateAll((all) => all.map((input) => input.name)));
-await fill({ above: "-15,5", delay: "" });
+await fill({ value: "-15,5", delay: "" });
 await page.getByText("it would have fired 3 times").waitFor();
 await fill({ delay: "10 min" });
 await page.getByText("it would have fired 2 times").waitFor();

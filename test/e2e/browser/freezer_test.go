@@ -33,8 +33,8 @@ func TestWarmFreezer(t *testing.T) {
 	}
 	params := map[string]any{"org": s.Org, "token": s.Device.Token, "smtp": box.Addr, "ca": string(ca), "password": "purple-tractor", "letters": letters}
 	compare(t, run(t, s, "freezer.mjs", params), map[string]string{
-		"filled in":      `["Temperature","sensor:sensor-1",""]`,
-		"marked":         `["above","delay"]`,
+		"filled in":      `["Temperature","sensor-1"]`,
+		"marked":         `["value","delay"]`,
 		"password shown": `false`,
 		"axe":            `[]`,
 		"complaints":     `[]`,

@@ -1,7 +1,7 @@
 // A person looks at a device's history, and handles an alarm.
 import { createRequire } from "node:module";
 import { params, report } from "../clients/lib.mjs";
-import { browser, context, open, signIn, shot } from "./browser.mjs";
+import { add, browser, context, open, shot, signIn } from "./browser.mjs";
 
 const axe = createRequire(new URL("../clients/", import.meta.url))("axe-core").source;
 const page = await open(await context({ colorScheme: "light" }));
@@ -24,12 +24,14 @@ report("plots", await page.locator(".panel h2").allTextContents());
 await look("history");
 
 await page.goto(new URL("/alarms", params.console).href);
-for (const [name, value] of Object.entries({ name: "Offline", channel: "celcius", silent: "1s" })) await page.locator(`.rule-form [name=${name}]`).fill(value);
+await add(page, "Add a rule");
+await page.getByLabel("Comparison").selectOption("silent");
+for (const [name, value] of Object.entries({ name: "Offline", channel: "celcius", value: "1s" })) await page.locator(`#new [name=${name}]`).fill(value);
 await Promise.all([page.waitForNavigation(), page.getByRole("button", { name: "Create rule" }).click()]);
 await page.locator("#rule-warning").getByText('did you mean "celsius"?').waitFor();
 await look("alarm-rule");
-await page.locator(".rule-form [name=channel]").fill("celsius");
-await page.locator(".rule-form [name=device]").fill("sensor-1");
+await page.locator(".sentence [name=channel]").fill("celsius");
+await page.locator(".sentence [name=devices]").fill("sensor-1");
 await Promise.all([page.waitForNavigation(), page.getByRole("button", { name: "Save" }).click()]);
 await page.locator("#nobody-told").waitFor();
 await page.goto(new URL("/alarms", params.console).href);

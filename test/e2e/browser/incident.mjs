@@ -1,12 +1,13 @@
 // An owner goes through an incident, and a stranger reads its status page.
 import { params, report } from "../clients/lib.mjs";
-import { browser, context, open, signIn, shot } from "./browser.mjs";
+import { add, browser, context, open, shot, signIn } from "./browser.mjs";
 
 const page = await open(await context({ colorScheme: "light" }));
 const press = (name, role = "button") => Promise.all([page.waitForNavigation(), page.getByRole(role, { name }).click()]);
 const texts = async (selector) => (await page.locator(selector).allTextContents()).map((text) => text.trim());
 await signIn(page, params.signIn);
 await page.goto(new URL(`/incidents?org=${params.org}`, params.console).href);
+await add(page, "Investigate a credential");
 await page.fill("[name=credential]", params.stolen);
 await press("Show its reach");
 report("credentials", await texts(".exposure summary"));

@@ -63,7 +63,7 @@ func TestRouteToPostgreSQL(t *testing.T) {
 	}
 	params := map[string]any{"url": db.URL(), "user": routedb.User, "password": routedb.Password, "ca": db.CA, "org": s.Org, "devices": devices}
 	compare(t, run(t, s, "route.mjs", params), map[string]string{
-		"fields":     `["name","source","to","username","password","table","layout","ca"]`,
+		"fields":     `["name","source","to","username","password","table"]`,
 		"complaints": `[]`,
 	})
 	if got := db.Column("payload", "events"); !slices.Equal(got, []string{"2"}) {

@@ -1,6 +1,6 @@
 // An owner invites somebody, who joins; and looks after their rights, a team and a role.
 import { params, report } from "../clients/lib.mjs";
-import { browser, context, open, path, signIn, shot } from "./browser.mjs";
+import { add, browser, context, open, path, shot, signIn } from "./browser.mjs";
 
 const at = (path) => new URL(path, params.console).href;
 
@@ -41,6 +41,7 @@ report("ann sees", await ann.locator("h1").textContent());
 
 // A ticked group and "All devices" exclude each other, and no tick is not all devices.
 await owner.goto(at("/groups"));
+await add(owner, "Add a group");
 await owner.getByLabel("Short name").fill("hall");
 await Promise.all([owner.waitForNavigation(), owner.getByRole("button", { name: "Create", exact: true }).click()]);
 await owner.goto(at("/members/invite"));

@@ -37,6 +37,21 @@ const collisions = (page) => page.evaluate(() => [
   ...[...document.querySelectorAll("body:not(.manual) .side")].filter((e) => e.scrollHeight > e.clientHeight),
 ].map((e) => `"${e.textContent.trim().slice(0, 40)}" does not fit at ${innerWidth}`));
 
+// unfoldAll opens the forms behind buttons, and their folds. It returns how many those were.
+const unfoldAll = () => [...document.querySelectorAll("details:is(.add, .fold):not([open])")].map((fold) => (fold.open = true)).length;
+
+// coveredTitles returns the panels whose tools lie over their title. Without a mouse, those are always shown.
+async function coveredTitles(signedIn) {
+  const phone = await open(await context({ viewport: { width: 390, height: 800 }, isMobile: true, hasTouch: true, storageState: await signedIn.storageState() }));
+  await phone.goto(new URL(params.dashboard, params.console).href);
+  await phone.locator(".panel-tools .button").first().waitFor();
+  await shot(phone, "dashboard-touch");
+  return phone.locator(".panel > header").evaluateAll((all) => all.filter((header) => {
+    const [title, tools] = [header.querySelector("h2"), header.querySelector(".panel-tools")].map((e) => e.getBoundingClientRect());
+    return title.right > tools.left && title.bottom > tools.top;
+  }).map((header) => `the tools cover the title "${header.querySelector("h2").textContent}"`));
+}
+
 const seen = new Set();
 const wrong = [];
 
@@ -56,6 +71,12 @@ async function check(page, name, status) {
     if (!title) note("no title");
     if (width !== 820) (await everything(page)).forEach((v) => note(`at ${width}: ${v}`));
     await shot(page, `${file(name)}-${width}`);
+  }
+  if (await page.evaluate(unfoldAll)) {
+    const wide = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
+    if (wide > 0) note(`with its forms open, ${wide} px wider than a phone`);
+    (await everything(page)).forEach((v) => note(`with its forms open: ${v}`));
+    await shot(page, `${file(name)}-open`);
   }
   await page.emulateMedia({ colorScheme: "dark" });
   (await colours(page)).forEach((v) => note(`dark: ${v}`));
@@ -102,6 +123,8 @@ const page = await openWithAxe();
 await signIn(page, params.signIn);
 asked.push(...await walk(page, [params.console]));
 asked.push(...await walk(page, params.pages.map((p) => new URL(p, params.console).href))); // to which no link led
+step("a dashboard on a touch screen");
+wrong.push(...await coveredTitles(page.context()));
 report("asked", asked);
 report("seen", [...seen].sort());
 report("wrong", wrong);

@@ -28,6 +28,9 @@ const pageTime = 2 * time.Minute
 // which is thrown away before optimising it pays off.
 const v8Flags = "--no-turbofan --no-maglev --single-threaded-gc --min-semi-space-size=64"
 
+// long is a name without a place to break, in the widest letter.
+var long = strings.Repeat("W", 60)
+
 // Every page is readable by everybody, and complains about nothing: on a phone, a tablet
 // and a wide screen, light and dark.
 func TestEveryPage(t *testing.T) {
@@ -36,22 +39,23 @@ func TestEveryPage(t *testing.T) {
 	a := s.SignIn()
 	var plain struct{ ID string }
 	var invitation struct{ Code string }
-	a.Call("POST", "/orgs", map[string]string{"name": "Free topics", "profile": "plain"}, &plain)
+	a.Call("POST", "/orgs", map[string]string{"name": long, "profile": "plain"}, &plain)
 	a.Call("POST", "/orgs/"+plain.ID+"/users", map[string]string{"name": "lamp"}, nil)
 	meter := map[string]any{"events": []string{"site/+/{device}/data"}, "commands": []string{"site/cmd/{device}/{command}"}}
 	a.Call("POST", "/orgs/"+plain.ID+"/types", map[string]any{"id": "meter", "mapping": meter}, nil)
 	a.Call("POST", "/orgs/"+plain.ID+"/devices", map[string]string{"type": "meter", "id": "m1"}, nil)
 	org := "/orgs/" + s.Org
-	a.Call("POST", org+"/apps", map[string]string{"name": "A dashboard"}, nil)
+	a.Call("POST", org+"/apps", map[string]string{"name": long}, nil)
 	a.Call("POST", org+"/traces", map[string]string{"topic": "#"}, nil)
 	a.Call("POST", org+"/groups", map[string]string{"id": "cellar"}, nil)
+	a.Call("POST", org+"/groups", map[string]string{"id": strings.Repeat("a", 36), "name": long, "description": long}, nil)
 	a.Call("POST", org+"/invitations", map[string]string{"email": "ann@example.com"}, &invitation)
-	a.Call("POST", "/join", map[string]string{"code": invitation.Code, "name": "Ann"}, nil)
+	a.Call("POST", "/join", map[string]string{"code": invitation.Code, "name": long}, nil)
 	a.Call("POST", org+"/invitations", map[string]string{"email": "bob@example.com"}, &invitation)
 	var hook struct{ ID string }
-	a.Call("POST", org+"/webhooks", map[string]string{"name": "Pager", "url": "https://127.0.0.2.invalid/"}, &hook)
+	a.Call("POST", org+"/webhooks", map[string]string{"name": long, "url": "https://127.0.0.2.invalid/"}, &hook)
 	a.Call("POST", org+"/webhooks/"+hook.ID+"/test", nil, nil)
-	a.Call("POST", "/incidents?org="+s.Org, map[string]string{"title": "Stolen sensor", "credential": s.Device.ID}, nil)
+	a.Call("POST", "/incidents?org="+s.Org, map[string]string{"title": long, "credential": s.Device.ID}, nil)
 	a.Call("POST", org+"/alarm-rules", map[string]any{"name": "Warm", "channel": "celsius", "above": 8}, nil)
 	a.Call("POST", org+"/routes", map[string]string{"name": "commands", "from": "iot-2/type/+/id/+/evt/+/fmt/+", "where": "celsius > 80",
 		"to": "topic:iot-2/type/{type}/id/{device}/cmd/cool/fmt/json"}, nil)
@@ -66,17 +70,18 @@ func TestEveryPage(t *testing.T) {
 
 	var dashboard, link struct{ ID, URL string }
 	a.Call("POST", org+"/readings", map[string]any{"device": s.Device.ID, "channel": "celsius", "times": []int64{time.Now().UnixMilli()}, "values": []int{4}}, nil)
+	a.Call("POST", org+"/alarm-rules", map[string]any{"name": long, "channel": "celsius", "above": 1, "notify": []string{long}}, nil)
 	const declaration = `{"commands": [{"name": "reboot"}, {"name": "stop", "schema": {"properties": {"ramp": {"type": "integer"}}}}]}`
 	a.Call("PUT", org+"/types/sensor/commands", map[string]string{"declaration": declaration}, nil)
 	a.Call("POST", org+"/commands", map[string]any{"devices": []string{"sensor:sensor-1"}, "name": "stop", "payload": `{"ramp": 5}`}, nil)
 	a.Call("PATCH", org+"/types/sensor/desired-state", map[string]any{"desired": map[string]int{"interval": 30}}, nil)
-	a.Call("POST", org+"/automations", map[string]string{"name": "nightly", "at": "03:00", "zone": "UTC", "command": "reboot", "type": "sensor"}, nil)
-	a.Call("POST", org+"/automations/nightly/run", nil, nil)
+	a.Call("POST", org+"/automations", map[string]string{"name": long, "at": "03:00", "zone": "UTC", "command": "reboot", "type": "sensor"}, nil)
+	a.Call("POST", org+"/automations/"+long+"/run", nil, nil)
 	panels := []map[string]any{{"kind": "text", "text": "Ring Ann."}, {"kind": "alarms"}, {"kind": "commands"}}
 	for _, kind := range []string{"series", "value", "gauge", "bar", "timeline", "table", "map"} {
-		panels = append(panels, map[string]any{"kind": kind, "sources": []map[string]string{{"channel": "celsius"}}})
+		panels = append(panels, map[string]any{"kind": kind, "title": "Cold room " + kind, "sources": []map[string]string{{"channel": "celsius"}}})
 	}
-	a.Call("POST", org+"/dashboards", map[string]any{"name": "Cellar", "panels": panels, "sharing": map[string]string{"audience": "org"}}, &dashboard)
+	a.Call("POST", org+"/dashboards", map[string]any{"name": long, "panels": panels, "sharing": map[string]string{"audience": "org"}}, &dashboard)
 	a.Call("POST", org+"/dashboards/"+dashboard.ID+"/links", map[string]string{}, &link)
 
 	// The file describes what is there, so applying it only marks these items.
@@ -99,7 +104,8 @@ func TestEveryPage(t *testing.T) {
 	}
 	differ := []string{"/", "/connect", "/users", "/devices", "/devices/types"}
 	got := run(t, s, "pages.mjs", map[string]any{"routes": all, "pages": pages, "plain": plain.ID, "differ": differ,
-		"join": s.ConsoleURL + "join/" + invitation.Code, "time": pageTime.Milliseconds(), "v8": v8Flags})
+		"dashboard": "/dashboards/one?org=" + s.Org + "&id=" + dashboard.ID,
+		"join":      s.ConsoleURL + "join/" + invitation.Code, "time": pageTime.Milliseconds(), "v8": v8Flags})
 	var asked, wrong []string
 	if err := json.Unmarshal([]byte(got["asked"]), &asked); err != nil {
 		t.Fatalf("pages that were asked for: %v", err)

@@ -1,6 +1,6 @@
 // An operator pushes a file, hands out a link, previews and starts a rollout, and watches a device fail.
 import { params, report } from "../clients/lib.mjs";
-import { browser, context, open, signIn, shot, section } from "./browser.mjs";
+import { add, browser, context, open, section, shot, signIn, unfold } from "./browser.mjs";
 
 const at = (path) => new URL(path, params.console).href;
 const page = await open(await context({ colorScheme: "light" }));
@@ -9,11 +9,13 @@ await signIn(page, params.signIn);
 
 await page.getByRole("link", { name: "Devices", exact: true }).click();
 await section(page, "Artifacts");
+await add(page, "Add a version");
 await page.fill("[name=name]", "firmware");
 await page.fill("[name=version]", "2.4.0");
 await page.setInputFiles("[name=file]", { name: "firmware.bin", mimeType: "application/octet-stream", buffer: Buffer.alloc(50_000) });
-await press("Push");
+await press("Upload");
 await page.waitForSelector("#versions");
+await add(page, "Add a download token");
 await page.fill("[name=downloads]", "1");
 await press("Create token");
 const link = (await page.textContent(".secret code")).replace("NAME/VERSION", "firmware/2.4.0");
@@ -21,7 +23,9 @@ report("downloads", [(await fetch(link)).status, (await fetch(link)).status]);
 await shot(page, "artifacts");
 
 await section(page, "Rollouts");
-await page.fill("[name=type]", "sensor");
+await add(page, "Add a rollout");
+await unfold(page);
+await page.fill("[name=devices]", "type sensor");
 await page.selectOption("[name=on_failure]", "halt");
 await press("Preview");
 await page.waitForSelector(".preview");

@@ -1,6 +1,6 @@
 // Somebody sends one device's events to PostgreSQL. "Test" finds each mistake, and the password is not asked for again.
 import { params, report } from "../clients/lib.mjs";
-import { browser, context, mqtt, open, section, shot, signIn } from "./browser.mjs";
+import { add, browser, context, mqtt, open, section, shot, signIn } from "./browser.mjs";
 
 const page = await open(await context({ colorScheme: "light" }));
 const press = (name, on = page) => on.getByRole("button", { name, exact: true }).click();
@@ -17,6 +17,7 @@ async function test(result) {
 await signIn(page, params.signIn);
 await follow("Messages");
 await section(page, "Routes");
+await add(page, "Add a route");
 await follow("PostgreSQL");
 report("fields", await page.locator(".form [name]:visible:not(button)").evaluateAll((all) => all.map((x) => x.name)));
 await field("name").fill("my archive");
@@ -28,8 +29,8 @@ await field("from").fill("iot-2/evt/status/fmt/json");
 await test(/^Topic filter: .* events are on iot-2\/type\//);
 await shot(page, "route-mistake");
 await field("source").selectOption("picked");
-await test(/tick 1 to 50 devices/);
-await page.getByLabel("cold-1").check();
+await test(/enter the name of a device/);
+await field("devices").fill("cold-1");
 await test(/CA certificate/);
 await field("ca").fill(params.ca);
 await test(/works.*will create the table/);

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { call, event, params, report } from "../clients/lib.mjs";
-import { browser, context, live, mqtt, open, signIn, shot } from "./browser.mjs";
+import { add, browser, context, live, mqtt, open, shot, signIn } from "./browser.mjs";
 
 const axe = readFileSync(createRequire(new URL("../clients/", import.meta.url)).resolve("axe-core/axe.min.js"), "utf8");
 const page = await open(await context({ colorScheme: "light" }));
@@ -10,6 +10,7 @@ await signIn(page, params.signIn);
 await page.getByRole("link", { name: "Messages", exact: true }).click();
 await page.getByRole("link", { name: "Packet trace", exact: true }).click();
 await shot(page, "traces");
+await add(page, "Add a trace");
 await page.getByLabel("Which one").fill(`${params.device.type}/${params.device.id}`);
 await page.getByLabel("Include payloads").check();
 await page.getByRole("button", { name: "Start the trace" }).click();

@@ -1,6 +1,6 @@
 // An upload breaks off halfway, and the page sends only the rest. Then an operator makes a gateway token.
 import { params, report } from "../clients/lib.mjs";
-import { browser, context, open, signIn, shot } from "./browser.mjs";
+import { add, browser, context, open, shot, signIn } from "./browser.mjs";
 
 const page = await open(await context({ colorScheme: "light" }));
 const press = (name) => page.getByRole("button", { name, exact: true }).click();
@@ -18,14 +18,16 @@ await page.evaluate(() => {
     throw new TypeError("the connection broke");
   };
 });
+await add(page, "Add a version");
 await page.fill("[name=name]", "firmware");
 await page.fill("[name=version]", "1");
 await page.setInputFiles("[name=file]", { name: "firmware.bin", mimeType: "application/octet-stream", buffer: Buffer.alloc(200_000) });
-await press("Push");
+await press("Upload");
 await page.waitForSelector("#versions");
 report("offsets", offsets);
 
-await page.fill("[name=type]", "sensor");
+await add(page, "Add a gateway token");
+await page.fill("[name=devices]", "type sensor");
 await press("Create gateway token");
 const headers = { Authorization: "GatewayToken " + (await page.textContent(".secret code")) };
 report("poll", (await fetch(new URL(`/hawkbit/${params.org}/controller/v1/sensor-1`, params.console), { headers })).status);

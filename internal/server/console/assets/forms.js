@@ -1,4 +1,4 @@
-// Opens the folds of a form when something in them has to be seen. Forms work without it.
+// Opens the folds of a form when something in them has to be seen, and proposes devices. Forms work without it.
 
 function unfold(element) {
   for (let fold = element?.closest("details"); fold; fold = fold.parentElement.closest("details")) fold.open = true;
@@ -20,3 +20,22 @@ document.addEventListener("click", (e) => {
   fold.open = true;
   fold.querySelector("input:not([type=hidden]), select, textarea")?.focus();
 });
+
+// A field for devices proposes what matches its last item: see device_field.go.
+let asked = 0;
+async function propose({ target: field }) {
+  if (!field.matches?.("[data-devices]")) return;
+  const kinds = field.dataset.devices;
+  const before = kinds.includes("several") ? field.value.match(/^.*,\s*/)?.[0] ?? "" : "";
+  const mine = ++asked;
+  await new Promise((resume) => setTimeout(resume, 150));
+  if (mine !== asked) return; // the person is still typing
+  const body = new URLSearchParams({ org: field.form.elements.org.value, kinds, find: field.value.slice(before.length).slice(0, 100) });
+  const found = await fetch("/devices/pick", { method: "POST", body }).then((answer) => answer.json()).catch(() => []); // typing works without them
+  if (mine !== asked) return;
+  const list = document.getElementById("proposed-devices") ?? document.body.appendChild(Object.assign(document.createElement("datalist"), { id: "proposed-devices" }));
+  list.replaceChildren(...found.map(({ Value, Words }) => new Option(Words, before + Value)));
+  field.setAttribute("list", list.id);
+}
+document.addEventListener("focusin", propose);
+document.addEventListener("input", propose);

@@ -18,6 +18,7 @@ export function request(address, form) {
 // and the children of those with data-own.
 export function merge(shown, fresh, skip) {
   if (skip && fresh.matches(skip) && shown.matches(skip)) return;
+  if (shown.matches("details.fold")) fresh.open = shown.open; // the person decides that
   for (const { name } of [...shown.attributes]) {
     if (!fresh.hasAttribute(name)) shown.removeAttribute(name);
   }

@@ -133,11 +133,6 @@ document.addEventListener("input", (e) => {
   e.target.setSelectionRange(cursor, cursor);
 });
 
-// Enter in a picker's search must not send the form around it.
-document.addEventListener("keydown", (e) => {
-  if (e.key === "Enter" && e.target.matches('.picker [type="search"]')) e.preventDefault();
-});
-
 // The server never sends a secret back. So such a form is sent from here, and its secrets are put into the answer.
 document.addEventListener("submit", async (e) => {
   const form = e.target;
