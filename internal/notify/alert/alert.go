@@ -248,13 +248,22 @@ func prune(ctx context.Context, tx *store.Tx, table string, org auth.OrgID, most
 // Alerts lists the alerts of an organisation, the latest first; with a state,
 // those that are in it. before is the id of the last of the page before, or "".
 func (s *Service) Alerts(ctx context.Context, a iam.Actor, org auth.OrgID, state, before string, limit int) ([]Alert, error) {
+	return s.alerts(ctx, a, org, "TRUE", state, before, limit)
+}
+
+// SystemAlerts is Alerts without those that stand for one alarm, which the list of alarms has.
+func (s *Service) SystemAlerts(ctx context.Context, a iam.Actor, org auth.OrgID, state, before string, limit int) ([]Alert, error) {
+	return s.alerts(ctx, a, org, "alarm = ''", state, before, limit)
+}
+
+func (s *Service) alerts(ctx context.Context, a iam.Actor, org auth.OrgID, condition, state, before string, limit int) ([]Alert, error) {
 	if err := s.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 		return nil, err
 	}
 	if before == "" {
 		before = "~" // after every id
 	}
-	const q = `SELECT ` + alertColumns + ` FROM alert WHERE org = $1 AND ($2 = '' OR state = $2) AND id < $3 ORDER BY id DESC LIMIT $4`
+	q := `SELECT ` + alertColumns + ` FROM alert WHERE org = $1 AND ($2 = '' OR state = $2) AND id < $3 AND ` + condition + ` ORDER BY id DESC LIMIT $4`
 	all, err := view[Alert](store.ForOrg(ctx, string(org)), s.DB, q, org, state, before, limit)
 	if err != nil {
 		return nil, err

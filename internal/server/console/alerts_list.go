@@ -10,7 +10,6 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
-	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 )
 
 const maxShown = 50 // alerts, or deliveries, on one page
@@ -31,7 +30,6 @@ type alertRow struct {
 	Title string
 	Whom  string
 	Text  string
-	Muted bool
 }
 
 // AdviceLink returns the link to the page on which to act on alerts of a rule. It is empty if the viewer has no such page.
@@ -46,35 +44,12 @@ func (f frame) AdviceLink(about alert.About) sourceLink {
 	}
 	for _, section := range navigation {
 		for _, row := range section.Rows {
-			if row.Path == about.Page && f.may.Has(row.Needs) {
+			if row.Path == about.Page && f.offers(row) {
 				return sourceLink{row.Words, pageOf(row.Path, f.Org.ID)}
 			}
 		}
 	}
 	return sourceLink{}
-}
-
-// describeAlarms gives the alerts of alarms their rule's name, and their channel's label and unit.
-func (s *server) describeAlarms(ctx context.Context, actor iam.Actor, org auth.OrgID, rows []alertRow) {
-	var alarms []alarm.Alarm
-	var described []*alertRow
-	for i, row := range rows {
-		if !strings.HasPrefix(row.Rule, "alarm.") {
-			continue
-		}
-		if at := strings.LastIndex(row.Subject, ": "); at > 0 { // for a storm, or an alarm that is no longer kept
-			rows[i].Title, rows[i].Whom = row.Subject[:at], row.Subject[at+2:]
-		}
-		if a, err := s.alarms.Get(ctx, actor, org, row.Alarm); err == nil {
-			alarms = append(alarms, a)
-			described = append(described, &rows[i])
-		}
-	}
-	for i, d := range s.alarmDetails(ctx, actor, org, alarms) {
-		row := described[i]
-		row.Title, row.Whom, row.Text = d.Rule, d.Source, d.Condition+d.Raising()
-		row.Muted = !d.MutedUntil.IsZero()
-	}
 }
 
 // Badge is how the severity is shown.
@@ -101,15 +76,18 @@ func (s *server) showAlerts(w http.ResponseWriter, r *http.Request, actor iam.Ac
 		return err
 	}
 	p.Tabs = alertTabs(p.Org.ID, p.State)
-	all, err := s.alerts.Alerts(ctx, actor, p.Org.ID, p.State, q.Get("after"), maxShown)
+	all, err := s.alerts.SystemAlerts(ctx, actor, p.Org.ID, p.State, q.Get("after"), maxShown)
 	if err != nil {
 		return err
 	}
 	names := map[string]string{}
 	for _, a := range all {
-		p.Alerts = append(p.Alerts, alertRow{Alert: a, Title: a.About().Words, Whom: s.whom(ctx, actor, p.Org.ID, a.Subject, names), Text: a.Brief()})
+		row := alertRow{Alert: a, Title: a.About().Words, Whom: s.whom(ctx, actor, p.Org.ID, a.Subject, names), Text: a.Brief()}
+		if at := strings.LastIndex(a.Subject, ": "); at > 0 && strings.HasPrefix(a.Rule, "alarm.") { // many alarms of one rule at once
+			row.Title, row.Whom = a.Subject[:at], a.Subject[at+2:]
+		}
+		p.Alerts = append(p.Alerts, row)
 	}
-	s.describeAlarms(ctx, actor, p.Org.ID, p.Alerts)
 	if len(all) == maxShown {
 		p.Pages.Next = pageOf("/alerts", p.Org.ID, "show", p.State, "after", all[len(all)-1].ID)
 	}

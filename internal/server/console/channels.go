@@ -139,15 +139,24 @@ type displayRow struct {
 }
 
 func (s *server) typeChannels(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
-	ctx := r.Context()
 	p := typeChannelsPage{said: what}
 	if p.frame, err = s.ofOrg(r, actor); err != nil {
 		return err
 	}
 	p.Type = r.FormValue("type")
-	set, err := s.history.TypeDisplays(ctx, actor, p.Org.ID, p.Type)
-	if err != nil {
+	if p.Rows, err = s.displayRows(r, actor, p.frame, p.Type); err != nil {
 		return err
+	}
+	p.Rows, p.Pages = pageOfChannels(r, p.Rows)
+	p.After = r.URL.Query().Get("after")
+	return s.render(w, r, p.status(), "type_channels.html", p)
+}
+
+// displayRows returns the sorted channels of a type that have readings or settings, with what a refused form has posted.
+func (s *server) displayRows(r *http.Request, actor iam.Actor, f frame, typ string) (all []displayRow, err error) {
+	set, err := s.history.TypeDisplays(r.Context(), actor, f.Org.ID, typ)
+	if err != nil {
+		return nil, err
 	}
 	rows := map[string]displayRow{}
 	for channel, d := range set {
@@ -159,9 +168,9 @@ func (s *server) typeChannels(w http.ResponseWriter, r *http.Request, actor iam.
 	for _, row := range postedDisplays(r) {
 		rows[row.Channel] = row
 	}
-	recorded, err := s.recordedChannels(r, actor, p.frame, p.Type)
+	recorded, err := s.recordedChannels(r, actor, f, typ)
 	if optional(err) != nil {
-		return err
+		return nil, err
 	}
 	for _, c := range recorded {
 		row := rows[c.Name]
@@ -173,11 +182,9 @@ func (s *server) typeChannels(w http.ResponseWriter, r *http.Request, actor iam.
 		if f := set[channel].Formula; f != nil {
 			row.Formula = f.Text
 		}
-		p.Rows = append(p.Rows, row)
+		all = append(all, row)
 	}
-	p.Rows, p.Pages = pageOfChannels(r, p.Rows)
-	p.After = r.URL.Query().Get("after")
-	return s.render(w, r, p.status(), "type_channels.html", p)
+	return all, nil
 }
 
 func (s *server) recordedChannels(r *http.Request, actor iam.Actor, f frame, typ string) ([]dashboard.ChannelChoice, error) {

@@ -48,6 +48,8 @@ func (s *server) diagnose(ctx context.Context, actor iam.Actor, p devicePage) (*
 	case p.Lock != nil:
 		const remedy = "It cannot connect until the lock ends or is lifted."
 		return &trouble{Level: "bad", Icon: "lock", Title: "Locked out: " + p.Lock.Reason, Remedy: remedy}, nil
+	case !p.Shows("device:credential"):
+		return p.plainTrouble(), nil
 	case p.State == inventory.Online:
 		match = isRecentTopic
 	case p.State == inventory.Offline:
@@ -67,6 +69,16 @@ func (s *server) diagnose(ctx context.Context, actor iam.Actor, p devicePage) (*
 	}
 	t.Links = slices.Concat(row.Links, []tab{{Words: "Its activity", Address: p.at("activity")}})
 	return t, nil
+}
+
+// plainTrouble is the diagnosis for a customer, who can do nothing about credentials and topics.
+func (p devicePage) plainTrouble() *trouble {
+	if p.State == inventory.Online {
+		return nil
+	}
+	t := &trouble{Level: "wait", Icon: "wifi-off", Title: "Not connected"}
+	t.Remedy = "Check its power and its network. If that does not help, contact " + p.Org.Name + "."
+	return t
 }
 
 // offline explains the state of a device that nobody has refused.

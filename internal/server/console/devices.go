@@ -37,7 +37,7 @@ func nameOf(g records.Group) string {
 // typeChoices returns the device types to choose from; none: they are too many, or not for
 // the person to see.
 func (s *server) typeChoices(r *http.Request, actor iam.Actor, f frame) (all []choice, err error) {
-	if !f.May("type:read") || f.isCustomer() {
+	if !f.May("type:read") || f.Customer() {
 		return nil, nil
 	}
 	types, more, err := s.registry.Devices.DeviceTypes(r.Context(), actor, f.Org.ID, devices.TypeFilter{}, iam.Page{Limit: maxChoices})

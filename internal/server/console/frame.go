@@ -39,6 +39,7 @@ type frame struct {
 	mayForAll rbac.Set       // in Org, without a limit to resource groups
 	topics    *mapping.Table // of Org
 	files     fileLookup     // of Org
+	ofType    bool           // the page is a tab of a device type, although its path does not say so
 }
 
 // framed is implemented by the data of every page with a frame.
@@ -109,8 +110,9 @@ func (s *server) frame(r *http.Request, actor iam.Actor) (frame, error) {
 	if s.banner != nil {
 		f.ServerTrouble = s.banner(actor, f.Org.ID)
 	}
+	f.ofType = r.URL.Path == defaultsPath && r.FormValue("type") != ""
 	f.Nav = f.navigate(id != "")
-	return f, s.foldUnused(ctx, f)
+	return f, nil
 }
 
 // firstOrg returns the oldest organisation of which the person is a member. An

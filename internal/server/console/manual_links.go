@@ -60,6 +60,7 @@ var manualSections = map[string]string{
 	"/incidents":      "guides/incidents.md",
 	"/automations":    "guides/automations.md",
 	"/contacts":       "guides/contacts.md",
+	"/notifications":  "guides/contacts.md#let-customers-subscribe",
 	"/alarms/mutes":   "guides/contacts.md#mute",
 	"/alarms/explain": "guides/contacts.md#find-out-who-is-told",
 

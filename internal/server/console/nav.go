@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"strings"
 
@@ -25,9 +24,9 @@ const (
 	anyGroup              // it does
 )
 
-// offers reports whether the person can open the page of a row.
+// offers reports whether the person can open the page of a row, and has a use for it.
 func (f frame) offers(row navRow) bool {
-	if slices.Contains(lacks[f.Org.Profile], row.Path) {
+	if slices.Contains(lacks[f.Org.Profile], row.Path) || !f.suits(row.Path) {
 		return false
 	}
 	if row.Path == laggingPath && !f.may.Has(rbac.EventReceive) {
@@ -66,34 +65,47 @@ var lacks = map[string][]string{
 }
 
 // navigation groups an organisation's pages by subject. The sidebar shows the subjects;
-// the pages of the current one are tabs above the content.
+// the pages of the current one are tabs above the content. Both depend only on the person's role and the organisation's profile.
 var navigation = []struct {
 	Words string
 	Icon  string
 	Rows  []navRow
 }{
 	{"Overview", "house", []navRow{{"Overview", "/", rbac.DeviceRead, anyGroup}}},
-	{"Devices", "cpu", []navRow{
-		{"All devices", "/devices", rbac.DeviceRead, anyGroup},
-		{"Types", "/devices/types", rbac.TypeRead, anyGroup},
-		{"Groups", "/groups", rbac.GroupRead, anyGroup},
-		{"Desired state", laggingPath, rbac.CommandReceive, anyGroup},
-		{"Automations", "/automations", rbac.EventReceive, anyGroup},
-		{"Jobs", "/devices/jobs", rbac.DeviceRead, anyGroup},
-		{"Rollouts", "/rollouts", rbac.DeviceRead, wholeOrg},
-		{"Edge", "/edge", rbac.DeviceRead, anyGroup},
-		{"Edge fleets", "/edge/fleets", rbac.DeviceRead, anyGroup},
-		{"Remote access", "/tunnels", rbac.DeviceRead, anyGroup},
-		{"MQTT users", "/users", rbac.UserRead, wholeOrg},
-		{"Shared rules", "/users/rules", rbac.RuleRead, anyGroup},
-		{"Artifacts", "/artifacts", rbac.ArtifactRead, wholeOrg},
-		{"Connect", "/connect", rbac.OrgRead, anyGroup},
-		{"Refusals", refusalsPath, rbac.Explain, wholeOrg},
-	}},
 	{"Dashboards", "layout-dashboard", []navRow{
 		{"Dashboards", "/dashboards", rbac.EventReceive, anyGroup},
 		{"Channels", "/dashboards/channels", rbac.EventReceive, anyGroup},
 		{"Meter exchanges", "/dashboards/exchanges", rbac.EventReceive, anyGroup},
+	}},
+	{"Devices", "cpu", []navRow{
+		{"All devices", "/devices", rbac.DeviceRead, anyGroup},
+		{"Types", "/devices/types", rbac.TypeRead, anyGroup},
+		{"Groups", "/groups", rbac.GroupRead, anyGroup},
+		{"MQTT users", "/users", rbac.UserRead, wholeOrg},
+		{"Shared rules", "/users/rules", rbac.RuleRead, anyGroup},
+		{"Connect", "/connect", rbac.OrgRead, anyGroup},
+		{"Refusals", refusalsPath, rbac.Explain, wholeOrg},
+	}},
+	{"Alarms", "bell-ring", []navRow{
+		{"Alarms", "/alarms", rbac.AlertRead, anyGroup},
+		{"Contacts", "/contacts", rbac.AlertRead, wholeOrg},
+		{"System alerts", "/alerts", rbac.AlertRead, wholeOrg},
+		{"Incidents", "/incidents", rbac.AuditRead, wholeOrg},
+	}},
+	{"Notifications", "bell", []navRow{{"Notifications", notificationsPath, rbac.AlertRead, anyGroup}}},
+	{"Automation", "clock", []navRow{
+		{"Automations", "/automations", rbac.EventReceive, anyGroup},
+		{"Desired state", laggingPath, rbac.CommandReceive, anyGroup},
+		{"Jobs", "/devices/jobs", rbac.DeviceRead, anyGroup},
+	}},
+	{"Firmware", "rocket", []navRow{
+		{"Firmware files", "/artifacts", rbac.ArtifactRead, wholeOrg},
+		{"Rollouts", "/rollouts", rbac.DeviceRead, wholeOrg},
+	}},
+	{"Edge", "share-2", []navRow{
+		{"Edge devices", "/edge", rbac.DeviceRead, anyGroup},
+		{"Edge fleets", "/edge/fleets", rbac.DeviceRead, anyGroup},
+		{"Remote access", "/tunnels", rbac.DeviceRead, anyGroup},
 	}},
 	{"Messages", "radio", []navRow{
 		{"Topics", "/topics", rbac.EventReceive, anyGroup},
@@ -104,12 +116,6 @@ var navigation = []struct {
 		{"Packet trace", "/trace", rbac.Trace, wholeOrg},
 		{"Routes", "/routes", rbac.BridgeRead, anyGroup},
 		{"Bridges", "/bridges", rbac.BridgeRead, wholeOrg},
-	}},
-	{"Alerts", "bell", []navRow{
-		{"All alerts", "/alerts", rbac.AlertRead, wholeOrg},
-		{"Alarms", "/alarms", rbac.AlertRead, anyGroup},
-		{"Contacts", "/contacts", rbac.AlertRead, wholeOrg},
-		{"Incidents", "/incidents", rbac.AuditRead, wholeOrg},
 	}},
 	{"Access", "key-round", []navRow{
 		{"API keys", "/keys", rbac.ApplicationRead, anyGroup},
@@ -140,64 +146,6 @@ var navigation = []struct {
 	}},
 }
 
-// notForCustomers lists the pages that a customer may open, but that are about running a fleet.
-var notForCustomers = []string{
-	"/devices/types", "/groups", laggingPath, "/devices/jobs", "/edge", "/edge/fleets", "/tunnels", "/connect",
-	"/dashboards/exchanges", "/clients", "/clients/receivers", "/settings", "/limits", "/settings/encryption",
-}
-
-// isCustomer reports whether the person has only some devices, and does not manage them.
-func (f frame) isCustomer() bool {
-	manages := f.may.Has(rbac.DeviceWrite) || f.may.Has(rbac.DeviceManage) || f.may.Has(rbac.DeviceConnect)
-	return f.may.Has(rbac.DeviceRead) && !f.mayForAll.Has(rbac.DeviceRead) && !manages
-}
-
-// optionalPages has the pages that most organisations never need, each with its resource in the catalog.
-var optionalPages = map[string]string{
-	laggingPath:                 "desired state",
-	"/devices/jobs":             "device job",
-	"/rollouts":                 "rollout",
-	"/edge":                     "edge device",
-	"/edge/fleets":              "edge fleet",
-	"/tunnels":                  "tunnel",
-	"/artifacts":                "artifact",
-	"/bridges":                  "bridge",
-	"/incidents":                "incident",
-	"/certificates/authorities": "an organisation's own CA",
-	"/issuers":                  "token issuer",
-	"/login-service":            "login service",
-	"/teams":                    "team",
-	"/providers":                "sign-in provider",
-	"/dashboards/exchanges":     "meter exchange",
-	"/support":                  "support access",
-}
-
-// foldUnused moves the optional pages that the organisation does not use from the current subject's Links to its More.
-func (s *server) foldUnused(ctx context.Context, f frame) (err error) {
-	current := slices.IndexFunc(f.Nav, navSection.Here)
-	if current < 0 {
-		return nil
-	}
-	section := &f.Nav[current]
-	var shown []tab
-	for i, link := range section.Links {
-		path, _, ofOrg := strings.Cut(link.Address, "?")
-		used := i == 0 || link.Here || !ofOrg || optionalPages[path] == ""
-		if !used && f.mayForAll.Has(rbac.DeviceRead) { // others must not learn what is used outside their groups
-			if used, err = s.InUse(ctx, f.Org.ID, optionalPages[path]); err != nil {
-				return err
-			}
-		}
-		if used {
-			shown = append(shown, link)
-		} else {
-			section.More = append(section.More, link)
-		}
-	}
-	section.Links = shown
-	return nil
-}
-
 // installation lists the pages of the subject "Server", which only administrators see.
 var installation = []navRow{
 	{Words: "Accounts", Path: "/people"},
@@ -217,7 +165,6 @@ type navSection struct {
 	Words string
 	Icon  string
 	Links []tab // at least one
-	More  []tab // of the current subject: the pages of what the organisation does not use
 }
 
 // Here reports whether the current page belongs to the subject.
@@ -230,6 +177,9 @@ func (s navSection) Here() bool {
 func (f frame) navigate(named bool) []navSection {
 	path, admin := f.Here, f.Operator
 	var all []navSection
+	if f.ofType {
+		path = typePath
+	}
 	current := listedPage(path)
 	if i := slices.IndexFunc(installation, func(row navRow) bool { return strings.HasPrefix(path, row.Path+"/") }); i >= 0 {
 		path = installation[i].Path
@@ -238,7 +188,7 @@ func (f frame) navigate(named bool) []navSection {
 	for _, section := range navigation {
 		var links []tab
 		for _, row := range section.Rows {
-			if f.offers(row) && (row.Path == current || !f.isCustomer() || !slices.Contains(notForCustomers, row.Path)) {
+			if f.offers(row) {
 				links = append(links, tab{row.Words, pageOf(row.Path, f.Org.ID), row.Path == current && !ofServer})
 			}
 		}
@@ -258,6 +208,9 @@ func (f frame) navigate(named bool) []navSection {
 
 // listedPage returns the closest page of the navigation at or above path.
 func listedPage(path string) (closest string) {
+	if path == "/alarm-rule" {
+		return "/alarms"
+	}
 	for _, section := range navigation {
 		for _, row := range section.Rows {
 			if strings.HasPrefix(path+"/", row.Path+"/") && len(row.Path) > len(closest) {

@@ -3,6 +3,7 @@ package console_test
 import (
 	"context"
 	"html"
+	"maps"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -32,19 +33,25 @@ func links(body, from, to string) (all map[string]string, here []string) {
 func (f *fixture) navigable(t *testing.T) map[string]string {
 	t.Helper()
 	found := map[string]string{}
-	subjects, _ := links(f.do(t, "GET", "/").is(t, 200).body, `<ul class="links">`, "</ul>")
-	if len(subjects) > 9 {
-		t.Errorf("more than nine subjects: %v", subjects)
+	subjects, _ := links(f.do(t, "GET", "/account").is(t, 200).body, `<ul class="links">`, "</ul>")
+	if len(subjects) > 12 {
+		t.Errorf("more than twelve subjects: %v", subjects)
 	}
 	for subject, first := range subjects {
 		found[first] = subject
 		pages, _ := links(f.do(t, "GET", first).is(t, 200).body, `<nav class="subject"`, "</nav>")
+		if len(pages) > 10 || subject == "Devices" && len(pages) > 7 {
+			t.Errorf("%s has too many pages: %v", subject, pages)
+		}
 		for words, address := range pages {
 			found[address] = subject
 			body := f.do(t, "GET", address).is(t, 200).body
 			checkPage(t, address, body)
 			_, side := links(body, `<ul class="links">`, "</ul>")
-			_, top := links(body, `<nav class="subject"`, "</nav>")
+			tabs, top := links(body, `<nav class="subject"`, "</nav>")
+			if !maps.Equal(tabs, pages) {
+				t.Errorf("%s has the tabs %v, and %s has %v", address, tabs, first, pages)
+			}
 			if got := strings.Join(append(side, top...), " > "); got != subject+" > "+words {
 				t.Errorf("%s says it is %q", address, got)
 			}

@@ -76,20 +76,20 @@ type devicePage struct {
 	Reached []quota.Event
 }
 
-// deviceParts are the parts of a device's page, in their order, with the permission that each needs.
+// deviceParts are the parts of a device's page, in their order. Each needs a permission, and a customer is offered it if she has a second one.
 var deviceParts = []struct {
-	Name, Words, Needs string
-	load               func(*server, *http.Request, iam.Actor, *devicePage) error
+	Name, Words, Needs, CustomerNeeds string
+	load                              func(*server, *http.Request, iam.Actor, *devicePage) error
 }{
-	{"", "Now", "device:read", (*server).deviceNow},
-	{"history", "History", "event:receive", (*server).deviceHistory},
-	{"commands", "Commands", "command:receive", (*server).deviceCommands},
-	{"state", "State", "command:receive", (*server).deviceDesired},
-	{"activity", "Activity", "device:read", (*server).deviceActivity},
-	{"certificates", "Certificates", "device:read", (*server).deviceCertificates},
-	{"rights", "Rights", "explain", (*server).deviceRights},
-	{"diagnostics", "Diagnostics", "device:read", (*server).deviceDiagnostics},
-	{"limits", "Limits", "limit:read", (*server).deviceLimits},
+	{"", "Now", "device:read", "device:read", (*server).deviceNow},
+	{"history", "History", "event:receive", "event:receive", (*server).deviceHistory},
+	{"commands", "Commands", "command:receive", "command:receive", (*server).deviceCommands},
+	{"state", "State", "command:receive", "command:receive", (*server).deviceDesired},
+	{"activity", "Activity", "device:read", "device:manage", (*server).deviceActivity},
+	{"certificates", "Certificates", "device:read", "device:credential", (*server).deviceCertificates},
+	{"rights", "Rights", "explain", "device:credential", (*server).deviceRights},
+	{"diagnostics", "Diagnostics", "device:read", "device:manage", (*server).deviceDiagnostics},
+	{"limits", "Limits", "limit:read", "limit:write", (*server).deviceLimits},
 }
 
 // oneDevice shows a device. What names it is no part of the path, where dots have a
@@ -115,7 +115,9 @@ func (s *server) showDevice(w http.ResponseWriter, r *http.Request, actor iam.Ac
 		if !p.May(part.Needs) || part.Name == "state" && !p.May("event:receive") {
 			continue
 		}
-		p.Tabs = append(p.Tabs, tab{part.Words, p.at(part.Name), part.Name == p.Show})
+		if p.Shows(part.CustomerNeeds) {
+			p.Tabs = append(p.Tabs, tab{part.Words, p.at(part.Name), part.Name == p.Show})
+		}
 		if part.Name == p.Show {
 			known = true
 			if r.Header.Get("HX-Target") == "status" {

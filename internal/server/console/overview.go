@@ -54,6 +54,13 @@ func (s *server) overview(w http.ResponseWriter, r *http.Request, actor iam.Acto
 	if err != nil {
 		return err
 	}
+	if f.Customer() {
+		home, err := s.customerHome(ctx, actor, f)
+		if err != nil {
+			return err
+		}
+		return redirect(w, r, home)
+	}
 	p := overviewPage{frame: f, Live: f.Offers("/dashboards")}
 	if f.Org.ID != "" {
 		p.Summary, err = s.summary(ctx, actor, f)

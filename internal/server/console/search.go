@@ -99,6 +99,7 @@ var pageKeywords = map[string]string{
 	"/automations":     "schedule scheduler cron timer reports",
 	"/contacts":        "email e-mail recipients notifications webhooks sms telegram pagerduty slack",
 	"/artifacts":       "firmware files",
+	"/devices/types":   "computed channels formula labels units decoder schema",
 	"/members":         "invite customer user",
 	"/refusals":        "refused cannot connect errors",
 	"/rollouts":        "firmware update ota",

@@ -13,10 +13,8 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 )
 
-const (
-	maxListed     = 5   // alarms, devices, rollouts or alerts in one card of the overview
-	maxReadAlerts = 100 // to find those that are not about alarms
-)
+// maxListed is how many alarms, devices, rollouts or alerts one card of the overview has.
+const maxListed = 5
 
 // A summary is the part of the overview that refreshes itself. What the person may not see is left empty.
 type summary struct {
@@ -139,13 +137,11 @@ func (s *server) addAlerts(ctx context.Context, actor iam.Actor, f frame, x *sum
 	if s.alerts == nil {
 		return nil
 	}
-	open, err := s.alerts.Alerts(ctx, actor, f.Org.ID, alert.Open, "", maxReadAlerts)
+	open, err := s.alerts.SystemAlerts(ctx, actor, f.Org.ID, alert.Open, "", maxListed+1)
 	if err != nil {
 		return optional(err)
 	}
-	mayBeMore := len(open) == maxReadAlerts
-	open = slices.DeleteFunc(open, func(a alert.Alert) bool { return a.Alarm != "" })
 	x.Alerts = open[:min(len(open), maxListed)]
-	x.MoreAlerts = mayBeMore || len(open) > maxListed
+	x.MoreAlerts = len(open) > maxListed
 	return nil
 }

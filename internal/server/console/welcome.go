@@ -1,7 +1,6 @@
 package console
 
 import (
-	"context"
 	"errors"
 	"net/http"
 
@@ -61,7 +60,7 @@ func (s *server) choosePassword(w http.ResponseWriter, r *http.Request, actor ia
 	if err := s.registry.People.SetFirstPassword(r.Context(), actor, secret.String{}, secret.New(r.PostFormValue("password"))); err != nil {
 		return showRefusal(w, r, actor, err, s.showWelcome, said{})
 	}
-	return redirect(w, r, s.firstPage(r.Context(), actor, f))
+	return redirect(w, r, firstPage(f))
 }
 
 // showMoved asks somebody whose membership has moved to their older account to sign in with that.
@@ -70,20 +69,10 @@ func (s *server) showMoved(w http.ResponseWriter, r *http.Request) error {
 	return s.showSignIn(w, r, http.StatusOK, signInPage{Wrong: errs.Message(people.ErrMembershipMoved)})
 }
 
-// firstPage returns where a new member begins. A customer begins with her dashboard.
-func (s *server) firstPage(ctx context.Context, actor iam.Actor, f frame) string {
+// firstPage returns where a new member begins.
+func firstPage(f frame) string {
 	if f.Org.SecondFactor {
 		return startPath + "/factor"
 	}
-	if !f.isCustomer() {
-		return "/"
-	}
-	all, err := s.Dashboards.List(ctx, actor, f.Org.ID)
-	switch {
-	case err != nil || len(all) == 0:
-		return "/"
-	case len(all) == 1:
-		return pageOf("/dashboards/one", f.Org.ID, "id", all[0].ID)
-	}
-	return pageOf("/dashboards", f.Org.ID)
+	return "/"
 }
