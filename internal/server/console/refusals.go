@@ -181,3 +181,14 @@ func (f frame) topicRemedy(x refusal.Refusal, who auth.Principal) (string, tab) 
 	}
 	return "Its page shows which topics it may use, and by which rules.", tab{}
 }
+
+// hasWords reports whether each word of a query occurs in a text, in any letter case.
+func hasWords(text, query string) bool {
+	text = strings.ToLower(text)
+	for word := range strings.FieldsSeq(strings.ToLower(query)) {
+		if !strings.Contains(text, word) {
+			return false
+		}
+	}
+	return true
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/device/inventory"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/server/manual"
 )
 
 // maxHits is how many results of each kind a search shows.
@@ -55,17 +56,6 @@ func (s *server) search(w http.ResponseWriter, r *http.Request, actor iam.Actor,
 	return s.render(w, r, http.StatusOK, "search.html", p)
 }
 
-// hasWords reports whether each word of a query occurs in a text, in any letter case.
-func hasWords(text, query string) bool {
-	text = strings.ToLower(text)
-	for word := range strings.FieldsSeq(strings.ToLower(query)) {
-		if !strings.Contains(text, word) {
-			return false
-		}
-	}
-	return true
-}
-
 func (s *server) deviceHits(ctx context.Context, actor iam.Actor, p searchPage) (hitGroup, error) {
 	g := hitGroup{Title: "Devices", All: pageOf("/devices", p.Org.ID, "search", p.Query)}
 	if !p.Offers("/devices") {
@@ -85,7 +75,7 @@ func (s *server) dashboardHits(ctx context.Context, actor iam.Actor, p searchPag
 	}
 	all, err := s.Dashboards.List(ctx, actor, p.Org.ID)
 	for _, d := range all {
-		if hasWords(d.Definition.Name, p.Query) {
+		if manual.HasWords(d.Definition.Name, p.Query) {
 			g.Hits = append(g.Hits, hit{Words: d.Definition.Name, Address: pageOf("/dashboards/one", p.Org.ID, "id", d.ID)})
 		}
 	}
@@ -111,15 +101,20 @@ var pageKeywords = map[string]string{
 
 func pageHits(_ context.Context, _ iam.Actor, p searchPage) (hitGroup, error) {
 	g := hitGroup{Title: "Pages"}
+	var related []hit // they follow the pages that have the words in their own name
 	own := navSection{Links: []tab{{Words: "Your account", Address: "/account"}}}
 	for _, section := range append([]navSection{own}, p.Nav...) {
 		for _, link := range section.Links {
 			path, _, _ := strings.Cut(link.Address, "?")
-			if hasWords(section.Words+" "+link.Words+" "+pageKeywords[path], p.Query) {
-				g.Hits = append(g.Hits, hit{link.Words, section.Words, link.Address})
+			found := hit{link.Words, section.Words, link.Address}
+			if manual.HasWords(link.Words, p.Query) {
+				g.Hits = append(g.Hits, found)
+			} else if manual.HasWords(section.Words+" "+link.Words+" "+pageKeywords[path], p.Query) {
+				related = append(related, found)
 			}
 		}
 	}
+	g.Hits = append(g.Hits, related...)
 	return g, nil
 }
 

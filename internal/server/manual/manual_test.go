@@ -165,6 +165,33 @@ func TestSearchKnowsOtherFormsOfAWord(t *testing.T) {
 	}
 }
 
+func TestSearchMatchesWholeWords(t *testing.T) {
+	m := manual.New(fstest.MapFS{
+		"guides/export.md": {Data: []byte("# Export\nSupport can import a portable report. Exchange the port, port, port, port, port.")},
+		"guides/server.md": {Data: []byte("# Server\nIt runs.\n## Ports\nStop it before changing a key.")},
+		"guides/other.md":  {Data: []byte("# Support\nExports and exchanges are reported.")},
+	})
+	for query, want := range map[string][]string{
+		"port":         {"guides/server", "guides/export"},
+		"change port?": {"guides/server"},
+		"stopped keys": {"guides/server"},
+		"porta":        {"guides/export"},
+		"xport":        nil,
+	} {
+		results, err := m.Search(query)
+		var got []string
+		for _, result := range results {
+			got = append(got, result.Page)
+		}
+		if err != nil || !slices.Equal(got, want) {
+			t.Errorf("%q finds %v, %v; want %v", query, got, err, want)
+		}
+	}
+	if manual.HasWords("Support access", "port") || !manual.HasWords("Firmware files", "firmw file") {
+		t.Error("HasWords does not match the beginnings of words")
+	}
+}
+
 func TestExcerpt(t *testing.T) {
 	filler := strings.Repeat("x ", 50)
 	m := manual.New(fstest.MapFS{"page.md": {Data: []byte("# Page\n" + filler + "*Needle* " + filler)}})

@@ -38,23 +38,33 @@ type Word struct {
 // readers look for the design.
 var folderPoints = map[string]int{"guides": 5, "design": -15, "ARCHITECTURE": -15}
 
-// Search returns the sections that contain every word of query, best first. Case and
-// endings do not matter, a word may be part of a longer one, and the page's title counts as text.
+// Search returns the sections that contain every word of query, best first. Case and endings do not matter, and the page's
+// title counts as text. If that finds nothing, the words may be the beginnings of longer ones, as they are while somebody types.
 func (m *Manual) Search(query string) ([]Result, error) {
-	words := strings.Fields(strings.ToLower(query))
+	words := queryWords(query)
 	if utf8.RuneCountInString(query) > maxQuery || len(words) > maxQueryWords {
 		return nil, errs.E(errs.Invalid, "a search may have %d words and %d characters; leave some out", maxQueryWords, maxQuery)
 	}
 	if len(words) == 0 {
 		return nil, nil
 	}
+	results, err := m.search(words, false)
+	if err != nil || len(results) > 0 {
+		return results, err
+	}
+	return m.search(words, true)
+}
+
+func (m *Manual) search(words []string, beginnings bool) ([]Result, error) {
 	names, err := m.Names()
 	if err != nil {
 		return nil, err
 	}
 	var terms []term
 	for _, word := range words {
-		terms = append(terms, newTerm(word))
+		t := newTerm(word)
+		t.begins = beginnings
+		terms = append(terms, t)
 	}
 	var results []Result
 	for _, name := range names {
@@ -99,10 +109,10 @@ func score(title string, section Section, terms []term, phrase string) int {
 	for _, word := range terms {
 		points := min(word.count(text), 5)
 		if word.in(heading) {
-			points += 10
+			points += 20
 		}
 		if word.in(title) {
-			inTitle += 6
+			inTitle += 12
 		} else if points == 0 {
 			return 0
 		}
