@@ -2,9 +2,11 @@ package records
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -30,6 +32,14 @@ type Device struct {
 
 // Name returns the type and ID of d.
 func (d Device) Name() DeviceName { return DeviceName{Type: d.Type, ID: d.ID} }
+
+// DisplayName returns what people call d: its description, or else its ID.
+func (d Device) DisplayName() string {
+	if name := strings.TrimSpace(d.Info.Description); name != "" {
+		return safetext.Ellipsis(name, 60)
+	}
+	return d.ID
+}
 
 // Principal returns who d is when it connects.
 func (d Device) Principal() auth.Principal {

@@ -157,7 +157,7 @@ func (d *device) info() client.DeviceInfo {
 		info.DescriptiveLocation = "Based in " + d.home.city
 		return info
 	}
-	info.Description = d.purposes[d.index/len(sites)]
+	info.Description = d.purposes[d.index/len(sites)] + ", " + d.home.city
 	info.DescriptiveLocation = fmt.Sprintf("%s, hall %c", d.home.city, 'A'+d.index/len(sites))
 	return info
 }

@@ -3,6 +3,7 @@ package alert
 import (
 	"context"
 	"encoding/json"
+	"strconv"
 	"strings"
 	"time"
 
@@ -69,7 +70,15 @@ func (n AlarmNotice) reading() string {
 	if n.Text != "" {
 		return safetext.Quote(n.Text)
 	}
-	return string(n.Value)
+	whole, _, hasFraction := strings.Cut(string(n.Value), ".")
+	exact, err := n.Value.Float64()
+	if !hasFraction || err != nil {
+		return string(n.Value)
+	}
+	// The last digits of a fraction are noise, as in 0.30000000000000004. The limits of rules are shown with as many.
+	digits := max(12, len(whole))
+	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(exact, 'g', digits, 64), 64) // it was just formatted
+	return strconv.FormatFloat(rounded, 'f', -1, 64)
 }
 
 // Summary says in one sentence why the alarm was raised.

@@ -59,6 +59,16 @@ func payloads(t *testing.T, r *receiver) []payload {
 	return all
 }
 
+func TestSummaryRoundsNoise(t *testing.T) {
+	for value, want := range map[json.Number]string{
+		"0.30000000000000004": "0.3", "-0.7999999999999999": "-0.8", "0.000000123": "0.000000123", "9007199254740993": "9007199254740993",
+	} {
+		if got := (AlarmNotice{Condition: "x", Value: value}).Summary(); got != "x; the reading was "+want+"." {
+			t.Errorf("%s is quoted as %q", value, got)
+		}
+	}
+}
+
 func TestAlarmNotifications(t *testing.T) {
 	r := receive(t)
 	w := newWorld(t, r.roots)

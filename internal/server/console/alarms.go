@@ -201,5 +201,5 @@ func (f frame) SourceLink(source string) sourceLink {
 	if auth.CheckName("type", typ) != nil || auth.CheckDeviceID("id", id) != nil || !f.May("device:read") {
 		return sourceLink{Name: source}
 	}
-	return sourceLink{id, pageOf("/devices/one", f.Org.ID, "type", typ, "id", id)}
+	return sourceLink{f.DeviceName(source), pageOf("/devices/one", f.Org.ID, "type", typ, "id", id)}
 }

@@ -61,12 +61,13 @@ func TestAlarmPages(t *testing.T) {
 		t.Fatalf("%+v, %v", all, err)
 	}
 	page := "/alarms/" + all[0].ID + "?org=" + org
-	for _, path := range []string{"/?org=" + org, "/alerts?org=" + org, "/devices/one?type=sensor&id=sensor-1&org=" + org} {
+	for _, path := range []string{"/?org=" + org, "/devices/one?type=sensor&id=sensor-1&org=" + org} {
 		a := get(path).says(t, page).says(t, "sensor-1").says(t, "10.5")
 		if strings.Contains(a.body, "keepmq alarm ack") || strings.Contains(a.body, "<b>Warm") {
 			t.Errorf("%s: %s", path, a.body)
 		}
 	}
+	get("/alerts?org="+org).omits(t, "Warm") // an alarm is listed once
 	get("/?org="+org).says(t, "celsius above 8 °C").says(t, `<p class="figure">10.5 °C</p>`).says(t, "In alarm</span> <strong>1<")
 	get("/devices?state=alarm&org="+org).says(t, "1 alarm<")
 

@@ -195,7 +195,7 @@ func TestMutesAndCustomers(t *testing.T) {
 	f.postQuery(t, "/alarms/mutes", "device=sensor-1&for=2 h&comment=defrosting").is(t, http.StatusSeeOther)
 	f.postQuery(t, "/alarms", "name=Warm&channel=celsius&above=8&notify1=night-shift").is(t, http.StatusSeeOther)
 	list := f.page(t, "/alarms?").says(t, "muted until").says(t, "defrosting").says(t, "<div>night-shift")
-	for _, path := range []string{"/?", "/alerts?", "/devices/one?type=sensor&id=sensor-1&"} {
+	for _, path := range []string{"/?", "/devices/one?type=sensor&id=sensor-1&"} {
 		f.page(t, path).says(t, " muted")
 	}
 	one := list.matches(`(/alarms/[^"?]{10,}\?)`)[0]

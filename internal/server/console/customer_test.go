@@ -19,7 +19,7 @@ import (
 
 var (
 	ownLink    = regexp.MustCompile(`<a [^>]*href="(/[^"#]*)`)
-	notPages   = regexp.MustCompile(`^/(manual|assets|sign-in)|\.csv|/export|/dump|/configuration/schema`)
+	notPages   = regexp.MustCompile(`^/(manual|assets|sign-in)|\.csv|csv=|/export|/dump|/configuration/schema`)
 	tagOrBlank = regexp.MustCompile(`(?s)<(textarea|datalist|template)\b.*?</(textarea|datalist|template)>|<[^>]*>`)
 )
 
@@ -68,10 +68,9 @@ func (f *fixture) withBakery(t *testing.T) string {
 		must(t, err)
 	}
 	panel := dashboard.Panel{Kind: dashboard.KindValue, Sources: []dashboard.PanelSource{{Type: "sensor", Channel: "celsius"}}}
-	board, err := f.services.Dashboards.Create(ctx, f.admin, org, dashboard.Definition{Name: "Cold chain", Panels: []dashboard.Panel{panel}})
+	definition := dashboard.Definition{Name: "Cold chain", Panels: []dashboard.Panel{panel}}
+	_, err = f.services.Dashboards.Create(ctx, f.admin, org, definition, dashboard.Sharing{Audience: dashboard.Org})
 	must(t, err)
-	f.post(t, "/dashboards/settings", url.Values{"org": {string(org)}, "id": {board.ID}, "do": {"share"}, "audience": {dashboard.Org}}).
-		is(t, http.StatusSeeOther)
 	_, code, err := f.registry.People.Invite(ctx, f.admin,
 		people.Invitation{Org: org, Email: "ann@example.com", Role: "viewer", Limited: true, Groups: []string{"backerei"}}, 0)
 	must(t, err)
@@ -113,6 +112,9 @@ func TestPagesShowNames(t *testing.T) {
 	f.signIn(t)
 	_, _, err := f.registry.People.Enter(t.Context(), secret.New(f.withBakery(t)), "Ann", people.ForConsole, "", "")
 	must(t, err)
+	_, err = f.alerts.SetEmails(t.Context(), f.admin, f.first.Org.ID, []string{"desk@example.com"})
+	must(t, err)
+	f.do(t, "GET", "/contacts").says(t, ">desk@example.com</a>")
 	uuid := regexp.MustCompile(`.{0,30}[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}`)
 	pages := f.walk(t)
 	for address, text := range pages {

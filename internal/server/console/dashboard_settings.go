@@ -73,7 +73,7 @@ func (s *server) showDashboardSettings(w http.ResponseWriter, r *http.Request, a
 		input{Name: "range", Label: "Time shown at first", Value: cmp.Or(p.Definition.Range, dashboard.DefaultRange), Choices: rangeChoices()},
 		input{Name: "own_zone", Label: "Time zone", Value: p.Definition.Zone, Optional: true,
 			Hint: "Without one, each viewer has their own.", Example: "Europe/Berlin"})
-	if p.LinkForm, err = linkForm(r, v, p.Groups); err != nil {
+	if p.LinkForm, err = p.linkForm(r, v, p.Groups); err != nil {
 		return err
 	}
 	if p.NewLink == nil {
@@ -82,12 +82,12 @@ func (s *server) showDashboardSettings(w http.ResponseWriter, r *http.Request, a
 	return s.render(w, r, p.status(), "dashboard_settings.html", p)
 }
 
-func linkForm(r *http.Request, v *dashboard.View, groups []string) ([]input, error) {
+func (f frame) linkForm(r *http.Request, v *dashboard.View, groups []string) ([]input, error) {
 	form := []input{{Name: "for", Label: "Who is it for", Max: dashboard.MaxName, Optional: true}}
 	if len(groups) > 0 {
 		shows := input{Name: "within", Label: "It shows", Choices: []choice{{"", "All devices that I see"}}}
 		for _, group := range groups {
-			shows.Choices = append(shows.Choices, choice{group, "Only group " + group})
+			shows.Choices = append(shows.Choices, choice{group, "Only group " + f.GroupName(group)})
 		}
 		if len(v.Sharing.Groups) > 0 { // the narrower choice is the safer default
 			shows.Value = v.Sharing.Groups[0]

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"mime"
@@ -32,9 +33,9 @@ type dashboardsPage struct {
 }
 
 // Audience says who sees a dashboard.
-func (dashboardsPage) Audience(s dashboard.Sharing) string { return audienceWords(s) }
+func (p dashboardsPage) Audience(s dashboard.Sharing) string { return p.audienceWords(s) }
 
-func audienceWords(s dashboard.Sharing) string {
+func (f frame) audienceWords(s dashboard.Sharing) string {
 	switch {
 	case s.Audience == dashboard.Private:
 		return "Only you"
@@ -43,9 +44,9 @@ func audienceWords(s dashboard.Sharing) string {
 	case len(s.Groups) == 0:
 		return "Members who see all devices"
 	case len(s.Groups) == 1:
-		return "Group " + s.Groups[0]
+		return "Group " + f.GroupName(s.Groups[0])
 	}
-	return "Groups " + strings.Join(s.Groups, ", ")
+	return "Groups " + f.GroupNames(s.Groups)
 }
 
 // Outline returns the first panels of a dashboard, for its thumbnail.
@@ -188,24 +189,34 @@ func (s *server) postedDashboard(r *http.Request, actor iam.Actor, f frame) (das
 
 // A dashboardHead is the name, the device and the time range above a board: part "board head".
 type dashboardHead struct {
-	Name    string
-	Board   *board
-	Devices []choice   // to choose from
-	Device  string     // the ID of the chosen one
-	Keep    url.Values // the parameters that stay when another is chosen
+	Name        string
+	Board       *board
+	Devices     []choice   // to choose from
+	Device      string     // the ID of the chosen one
+	DeviceWords string     // its name
+	Keep        url.Values // the parameters that stay when another is chosen
 }
 
 func newDashboardHead(r *http.Request, v *dashboard.View, b *board) (dashboardHead, error) {
 	head := dashboardHead{Name: v.Definition.Name, Board: b, Keep: only(r.URL.Query(), "org", "id", "type", "range", "from", "to")}
 	_, head.Device, _ = strings.Cut(v.Device, ":")
 	choices, err := v.Choices(r.Context())
+	if err != nil {
+		return head, err
+	}
+	var sources []string
 	for _, source := range choices {
-		name, _ := source.Device()
-		head.Devices = append(head.Devices, choice{name.ID, name.ID})
+		sources = append(sources, source.Name)
 	}
-	if head.Device != "" && !slices.Contains(head.Devices, choice{head.Device, head.Device}) {
-		head.Devices = append(head.Devices, choice{head.Device, head.Device})
+	if v.Device != "" && !slices.Contains(sources, v.Device) {
+		sources = append(sources, v.Device)
 	}
+	names, err := v.DeviceNames(r.Context(), sources)
+	for _, source := range sources {
+		_, id, _ := strings.Cut(source, ":")
+		head.Devices = append(head.Devices, choice{id, cmp.Or(names[source], id)})
+	}
+	head.DeviceWords = cmp.Or(names[v.Device], head.Device)
 	return head, err
 }
 
@@ -225,7 +236,7 @@ func (s *server) oneDashboard(w http.ResponseWriter, r *http.Request, actor iam.
 	if err != nil {
 		return err
 	}
-	p.View, p.Audience, p.Recording = v, audienceWords(v.Sharing), v.Recording()
+	p.View, p.Audience, p.Recording = v, p.audienceWords(v.Sharing), v.Recording()
 	if p.dashboardHead, err = newDashboardHead(r, v, b); err != nil {
 		return err
 	}

@@ -1,11 +1,8 @@
 package console_test
 
 import (
-	"maps"
 	"net/http"
 	"net/url"
-	"slices"
-	"strings"
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -46,23 +43,4 @@ func TestRefusalsStayInTheirOrganisation(t *testing.T) {
 	f.joinHall(t, rbac.Manager)
 	f.do(t, "GET", page).is(t, http.StatusForbidden)
 	f.do(t, "GET", page+"&who=device:sensor:sensor-1").is(t, http.StatusOK).omits(t, "ours-1")
-}
-
-func TestUnusedPagesAreOneStepAway(t *testing.T) {
-	f := start(t)
-	f.signIn(t)
-	folded := func(path string) string {
-		all, _ := links(f.opens(t, path).body, `<details class="more">`, "</details>")
-		return strings.Join(slices.Sorted(maps.Keys(all)), ", ")
-	}
-	f.submitExamples(t, "/teams/new?org="+string(f.first.Org.ID), "")
-	for path, want := range map[string]string{
-		"/devices": "Artifacts, Desired state, Edge, Edge fleets, Jobs, Remote access, Rollouts",
-		"/keys":    "Authorities, JWT issuers",
-		"/members": "Single sign-on, Support access",
-	} {
-		if got := folded(path); got != want {
-			t.Errorf("%s folds %s", path, got)
-		}
-	}
 }

@@ -106,7 +106,7 @@ func TestOverviewCounts(t *testing.T) {
 		t.Errorf("the cards are %v", cards)
 	}
 
-	f.joinHall(t, rbac.Viewer)
+	f.joinHall(t, "member")
 	a = f.opens(t, "/").omits(t, "barred").omits(t, "up-2")
 	if got := strings.Join(a.matches(`</span> <strong>(\d+)</strong>`), " "); got != "0 1 0 0" {
 		t.Errorf("the counts within a group are %s", got)
@@ -139,6 +139,8 @@ func TestDevicePageSaysWhatIsWrong(t *testing.T) {
 		f.opens(t, page+part).says(t, "<h2>Refused: wrong token</h2>").says(t, "Refused 5 times").says(t, "Create a new token")
 	}
 	f.joinHall(t, rbac.Viewer)
+	f.opens(t, page).says(t, "<h2>Not connected</h2>").omits(t, "wrong token")
+	f.joinAs(t, rbac.Viewer)
 	f.opens(t, page).says(t, "<h2>Refused</h2>").omits(t, "wrong token").omits(t, "Create a new token").omits(t, "/devices/edit")
 }
 
@@ -232,7 +234,7 @@ func TestEditDevice(t *testing.T) {
 	form.Set("position", "53.0793, 8.8017")
 	back := f.post(t, "/devices/edit", form).is(t, http.StatusSeeOther).header.Get("Location")
 	f.opens(t, back).says(t, "&lt;b&gt;Dairy").says(t, "2.4.0").says(t, "53.07930, 8.80170")
-	f.opens(t, "/devices?search=dairy").listsDevices(t, "sensor-1")
+	f.opens(t, "/devices?search=dairy").listsDevices(t, "<b>Dairy")
 
 	f.joinHall(t, rbac.Viewer)
 	f.post(t, "/devices/edit", form).is(t, http.StatusForbidden)

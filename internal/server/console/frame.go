@@ -39,6 +39,7 @@ type frame struct {
 	mayForAll rbac.Set       // in Org, without a limit to resource groups
 	topics    *mapping.Table // of Org
 	files     fileLookup     // of Org
+	labels    *labelLookup   // of Org
 	ofType    bool           // the page is a tab of a device type, although its path does not say so
 }
 
@@ -87,6 +88,7 @@ func (s *server) frame(r *http.Request, actor iam.Actor) (frame, error) {
 	}
 	if f.Org.ID != "" {
 		f.files = s.newFileLookup(ctx, actor, f.Org.ID)
+		f.labels = s.newLabelLookup(ctx, actor, f.Org.ID)
 		if f.may, err = s.registry.Access.Allowed(ctx, actor, f.Org.ID); err != nil {
 			return frame{}, err
 		}

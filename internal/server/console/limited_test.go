@@ -57,7 +57,7 @@ func TestReadingsWithinGroup(t *testing.T) {
 	_, _, err := f.registry.Devices.CreateDevice(ctx, f.admin, records.Device{Org: org, Type: "sensor", ID: "sensor-2"})
 	must(t, err)
 	f.joinHall(t, "PD_VISUALIZATION_APP")
-	f.do(t, "GET", "/").is(t, http.StatusOK).says(t, `id="state"`)
+	f.do(t, "GET", "/devices/one?type=sensor&id=sensor-1").is(t, http.StatusOK).says(t, `id="state"`)
 	events := f.listen(t, string(org))
 	// next has both devices send until something arrives: a change of the group drops what waits.
 	next := func() string {
@@ -94,7 +94,7 @@ func TestReadingsWithinGroup(t *testing.T) {
 func TestOverviewWithoutReadings(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
-	f.joinHall(t, rbac.Reader)
+	f.joinAs(t, rbac.Reader)
 	page := f.do(t, "GET", "/").is(t, http.StatusOK).says(t, "Your role does not include readings")
 	if strings.Contains(page.body, `id="state"`) {
 		t.Error("the page has the state of a connection")

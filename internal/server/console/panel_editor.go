@@ -233,15 +233,15 @@ func (s *server) fillScopes(r *http.Request, actor iam.Actor, p *panelPage) erro
 		many.Choices = append(many.Choices, choice{scopeOf(dashboard.PanelSource{Type: typ}), "All of type " + typ})
 	}
 	for _, group := range groups {
-		many.Choices = append(many.Choices, choice{scopeOf(dashboard.PanelSource{Group: group}), "All in group " + group})
+		many.Choices = append(many.Choices, choice{scopeOf(dashboard.PanelSource{Group: group}), "All in group " + p.GroupName(group)})
 	}
-	singles, more, err := singleScopes(r, reader)
+	singles, more, err := singleScopes(r, reader, p.DeviceName)
 	p.Scopes, p.Typed = append(append(p.Scopes, many), singles...), more
 	return err
 }
 
 // singleScopes lists devices by type, and recorded topics. more reports that some are left out.
-func singleScopes(r *http.Request, reader *history.Reader) (all []choiceGroup, more bool, err error) {
+func singleScopes(r *http.Request, reader *history.Reader, nameOf func(source string) string) (all []choiceGroup, more bool, err error) {
 	add := func(label, source, words string) {
 		if len(all) == 0 || all[len(all)-1].Label != label {
 			all = append(all, choiceGroup{Label: label})
@@ -263,7 +263,7 @@ func singleScopes(r *http.Request, reader *history.Reader) (all []choiceGroup, m
 		if name, ok := d.Device(); ok && uses[name.ID] > 1 {
 			add(name.Type, d.Name, d.Name)
 		} else if ok {
-			add(name.Type, d.Name, name.ID)
+			add(name.Type, d.Name, nameOf(d.Name))
 		}
 	}
 	topics, more, err := reader.Topics(r.Context(), dashboard.MaxDevices)

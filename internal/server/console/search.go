@@ -63,7 +63,7 @@ func (s *server) deviceHits(ctx context.Context, actor iam.Actor, p searchPage) 
 	}
 	found, err := s.Inventory.Find(ctx, actor, p.Org.ID, inventory.Query{Filter: inventory.Filter{Search: p.Query}, Page: iam.Page{Limit: maxHits + 1}})
 	for _, d := range found.Rows {
-		g.Hits = append(g.Hits, hit{d.ID, d.Type + " " + d.Info.Description, pageOf("/devices/one", p.Org.ID, "type", d.Type, "id", d.ID)})
+		g.Hits = append(g.Hits, hit{p.DeviceName(d.Type + ":" + d.ID), d.Type, pageOf("/devices/one", p.Org.ID, "type", d.Type, "id", d.ID)})
 	}
 	return g, err
 }
@@ -88,7 +88,7 @@ var pageKeywords = map[string]string{
 	"/alarms":          "rule threshold mute escalation",
 	"/automations":     "schedule scheduler cron timer reports",
 	"/contacts":        "email e-mail recipients notifications webhooks sms telegram pagerduty slack",
-	"/artifacts":       "firmware files",
+	"/artifacts":       "artifacts upload",
 	"/devices/types":   "computed channels formula labels units decoder schema",
 	"/members":         "invite customer user",
 	"/refusals":        "refused cannot connect errors",

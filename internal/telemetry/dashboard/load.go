@@ -28,6 +28,7 @@ type Content struct {
 	Columns   []string // of Rows
 	Rows      []Row
 	Alarms    []alarm.Detail
+	Names     map[string]string // of its devices by TYPE:ID, as far as they have one
 
 	Consumption *Consumption // nil after Latest
 
@@ -120,6 +121,9 @@ func (v *View) load(ctx context.Context, p *Period) ([]Content, error) {
 		if errs.CodeOf(err) == errs.Invalid { // such as an ambiguous device; the other panels still work
 			all[i].note("%s", errs.Message(err))
 		} else if err != nil {
+			return nil, err
+		}
+		if err := l.showNames(ctx, &all[i]); err != nil {
 			return nil, err
 		}
 	}

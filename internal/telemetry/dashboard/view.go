@@ -31,6 +31,7 @@ type View struct {
 	s        *Service
 	caller   *caller
 	channels map[history.Source][]history.Channel // as far as they were read
+	names    map[string]string                    // of devices by TYPE:ID, likewise; "" for one without
 }
 
 // Recording reports whether the organisation's history is on.

@@ -207,6 +207,7 @@ func (r *Reader) declared(ctx context.Context, channels []Channel) (map[tsdb.Nam
 	all := make(map[tsdb.Name]Display, len(channels))
 	ofType := map[string]map[string]Display{}
 	ofSource := map[string]map[string]string{}
+	booleans := map[string][]string{} // by type
 	err := r.s.DB.View(store.ForOrg(ctx, string(r.org)), func(tx *store.Tx) (err error) {
 		for _, c := range channels {
 			var d Display
@@ -216,8 +217,14 @@ func (r *Reader) declared(ctx context.Context, channels []Channel) (map[tsdb.Nam
 					if ofType[typ], err = readDisplays(ctx, tx, r.org, typ); err != nil {
 						return err
 					}
+					if booleans[typ], err = readBooleans(ctx, tx, r.org, typ); err != nil {
+						return err
+					}
 				}
 				d = displayOf(ofType[typ], c.Channel)
+				if slices.Contains(booleans[typ], c.Channel) {
+					d = d.withBooleanStates()
+				}
 			}
 			if d.Unit == "" && ofSource[c.Source] == nil {
 				if ofSource[c.Source], err = readUnits(ctx, tx, r.org, c.Source); err != nil {

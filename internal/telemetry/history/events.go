@@ -139,6 +139,8 @@ func (b *batch) add(source string, e *reading.Event, received int64) {
 		v := &e.Values[i]
 		if unit := e.Units[v.Channel]; unit != "" {
 			b.units[len(b.readings)] = unit
+		} else if v.Boolean {
+			b.units[len(b.readings)] = booleanUnit
 		}
 		b.readings = append(b.readings, tsdb.Reading{Name: tsdb.Name{Source: source, Channel: v.Channel},
 			Time: cmp.Or(v.Time, received), Nanos: v.Nanos, Arrival: v.Time == 0, Arrived: received,

@@ -47,7 +47,8 @@ type recorder struct {
 	reminder *time.Timer // wakes an intake when notices are due
 	notices  notices
 	units    pendingUnits
-	lineages *devices.Lineages // set with the first unit
+	booleans map[typeChannel]time.Time // when each is due to be stored again
+	lineages *devices.Lineages         // set with the first unit
 }
 
 // startRecorder returns once the sessions are subscribed or, if nothing needs them, gone. With several
@@ -216,6 +217,7 @@ func (r *recorder) absorb(ctx context.Context, f findings, last bool) (told bool
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	lasting := context.WithoutCancel(ctx)
+	f.units = r.takeBooleans(lasting, f.units)
 	if r.lineages == nil && len(f.units) > 0 {
 		r.lineages, _ = r.s.Devices.Lineages(lasting, r.org) // also after an error, it is the cache that intakes keep current
 	}

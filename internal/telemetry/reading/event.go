@@ -40,6 +40,7 @@ type Value struct {
 	Nanos   int32 // within that millisecond
 	Number  float64
 	Residue int16  // a 64-bit integer is exactly Number+Residue
+	Boolean bool   // it was sent as true or false
 	Text    string // EmptyText if it has no characters
 }
 
@@ -322,6 +323,7 @@ func (e *Event) add(name string, v any, at time.Time) {
 	case nil:
 		return
 	case bool:
+		x.Boolean = true
 		if v {
 			x.Number = 1
 		}

@@ -3,6 +3,7 @@ package browser
 import (
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
@@ -41,6 +42,23 @@ func TestBackupsPage(t *testing.T) {
 		"forever":  `1`,
 		"too wide": `false`,
 	})
+}
+
+// The key that the browser downloads restores the backup that the console has made.
+func TestBackupSetup(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	s := server.Start(t, filepath.Join(dir, "data"))
+	key, place := filepath.Join(dir, "key.txt"), onAnotherDisk(t)
+	compare(t, run(t, s, "backup_setup.mjs", map[string]any{"key": key, "place": place}), map[string]string{
+		"wrong":      `["address"]`,
+		"done":       `["Set up backups"]`,
+		"complaints": `[]`,
+	})
+	restore := exec.CommandContext(t.Context(), server.Program(t), "restore", "--from", place, "--identity", key, "--data", filepath.Join(dir, "restored"))
+	if out, err := restore.CombinedOutput(); err != nil {
+		t.Errorf("restore: %v: %s", err, out)
+	}
 }
 
 // onAnotherDisk returns a new folder that does not share a file system with the server's data, which would need attention too.

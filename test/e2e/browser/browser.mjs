@@ -87,13 +87,8 @@ export async function shot(page, name) {
   }
 }
 
-// section opens a page of the current subject, which may be behind "More".
-export async function section(page, name) {
-  const tabs = page.getByRole("navigation", { name: "In this section" });
-  const link = tabs.getByRole("link", { name, exact: true });
-  if (!await link.isVisible()) await tabs.getByText("More", { exact: true }).click();
-  await link.click();
-}
+// section opens a page of the current subject.
+export const section = (page, name) => page.getByRole("navigation", { name: "In this section" }).getByRole("link", { name, exact: true }).click();
 
 // add presses a button that opens a form.
 export const add = (page, words) => page.locator("details.add:not([open]) > summary", { hasText: words }).click();

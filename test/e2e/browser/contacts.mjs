@@ -11,7 +11,7 @@ async function fill(values) {
 }
 
 await signIn(page, params.signIn);
-await follow(page, "Alerts");
+await follow(page, "Alarms");
 await section(page, "Contacts");
 await page.getByText("Mon-Fri 08:00-17:00 America/Chicago").waitFor();
 const phone = await addMailContact(page, "night-shift", "night@example.com");

@@ -59,7 +59,8 @@ async function send(id, payload) {
 await signIn(page, params.signIn);
 await link("Devices").click();
 await link("Types").click();
-await link("Labels and units of fridge").click();
+await link("fridge").click();
+await link("Labels and units").click();
 const celsius = page.getByRole("group", { name: "celsius" });
 await celsius.getByLabel("Label").fill("Temperature");
 await celsius.getByLabel("Decimals").fill("1");

@@ -14,7 +14,8 @@ async function tries(hex, decoded) {
 
 await signIn(page, params.signIn);
 await visit("/devices/types?");
-await page.getByRole("link", { name: "Decoder of sensor" }).click();
+await page.getByRole("link", { name: "sensor", exact: true }).click();
+await page.getByRole("link", { name: "Decoder" }).click();
 await page.locator("[name=kind]").selectOption("files");
 await page.locator("[name=definition]").fill('import "e.proto"; message M { optional E e = 1; }\n//// file: e.proto\nenum E { A = 1; B = 2; }');
 await tries("0801", '{"e":"A"}');

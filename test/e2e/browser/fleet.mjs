@@ -46,7 +46,7 @@ const device = connect(clientId, token);
 await event(device, "connect");
 
 // An alarm, and its mail.
-await menu("Alerts");
+await menu("Alarms");
 await section("Contacts");
 await addMailContact(page, "night", "night@example.com");
 await section("Alarms");

@@ -64,10 +64,11 @@ const device = mqtt.connect(`mqtts://localhost:${params.port}`, {
 await event(device, "connect");
 await call("publish", (cb) => device.publish("iot-2/evt/status/fmt/json", '{"celsius":-3}', { qos: 1 }, cb));
 await device.endAsync();
-await follow("Alerts");
-const card = page.locator(".alerts li", { has: page.getByRole("heading", { name: "Warm freezer" }) });
-for (let i = 0; i < 500 && !(await card.count()); i++) await page.reload();
-await card.getByText("Temperature above -15.5 °C; the reading was -3 °C.").waitFor();
+await follow("Alarms");
+const row = page.locator("#alarms tbody tr", { hasText: "Warm freezer" });
+for (let i = 0; i < 500 && !(await row.count()); i++) await page.reload();
+await row.getByText("Temperature above -15.5 °C").waitFor();
+await row.getByText("the reading was -3 °C.").waitFor();
 await shot(page, "freezer-alerts");
 report("complaints", page.complaints.filter((text) => !text.includes("422")));
 await browser.close();

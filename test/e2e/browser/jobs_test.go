@@ -44,7 +44,7 @@ func TestCustomerGetsHerOwnView(t *testing.T) {
 		"invitation":           `["My organisation",true]`,
 		"lands on":             `"/dashboards/one"`,
 		"her devices":          `["cold-1","cold-2"]`,
-		"her menu":             `["Overview","Devices","Dashboards","Messages","Alerts","All devices","Automations"]`,
+		"her menu":             `["Dashboards","Devices","Alarms","Notifications"]`,
 		"her sign-in":          `["My organisation",true]`,
 		"complaints":           `[]`,
 	})

@@ -91,6 +91,7 @@ func TestEveryPage(t *testing.T) {
 	all := consolePages(t)
 	pages := []string{"/?org=" + plain.ID, "/devices/many?do=lock&all=yes&org=" + s.Org, "/alarm-rule?name=Warm&org=" + s.Org}
 	pages = append(pages, "/devices/types/formula?type=sensor&org="+s.Org)
+	pages = append(pages, "/devices/types/one?type=sensor&org="+s.Org)
 	pages = append(pages, "/devices/edit?type=sensor&id=sensor-1&org="+s.Org)
 	pages = append(pages, "/devices/types/commands?type=sensor&org="+s.Org, "/devices/one?type=sensor&id=sensor-1&show=commands&name=stop&org="+s.Org)
 	pages = append(pages, "/devices/state/defaults?type=sensor&org="+s.Org, "/devices/one?type=sensor&id=sensor-1&show=state&org="+s.Org)

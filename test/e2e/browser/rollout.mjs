@@ -7,8 +7,7 @@ const page = await open(await context({ colorScheme: "light" }));
 const press = (name) => page.getByRole("button", { name, exact: true }).click();
 await signIn(page, params.signIn);
 
-await page.getByRole("link", { name: "Devices", exact: true }).click();
-await section(page, "Artifacts");
+await page.getByRole("link", { name: "Firmware", exact: true }).click();
 await add(page, "Add a version");
 await page.fill("[name=name]", "firmware");
 await page.fill("[name=version]", "2.4.0");

@@ -51,7 +51,6 @@ function show(name, value) {
   if (typeof value === "number") {
     return (units.find((u) => u.of.test(name))?.show ?? number)(value);
   }
-  if (typeof value === "boolean") return value ? "1" : "0"; // as the history has it; a type can name the two states
   return String(value);
 }
 
