@@ -36,8 +36,8 @@ func (s *server) showAdministrators(w http.ResponseWriter, r *http.Request, acto
 	}
 	p.Server = "https://" + r.Host
 	p.Form = []input{
-		{Name: "person", Label: "E-mail address", Max: 254, Hint: "Or the id of an existing account."},
-		{Name: "name", Label: "Name", Max: 100, Optional: true, Hint: "For a new account."},
+		{Name: "person", Label: "E-mail address", Max: 254, Hint: "You can also enter the id of an existing account."},
+		{Name: "name", Label: "Name", Max: 100, Optional: true, Hint: "It is used only if a new account is created."},
 	}
 	if p.Added.ID == "" {
 		p.Form = refill(r, p.Form...)

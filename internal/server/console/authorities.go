@@ -48,7 +48,7 @@ func (s *server) authorities(w http.ResponseWriter, r *http.Request, actor iam.A
 	}
 	const file = "PEM, with the lines BEGIN and END CERTIFICATE."
 	p.Form = []input{
-		{Name: "certificate", Label: "Its certificate", Type: "area", Max: 10_000, Hint: "The CA that directly signs the device certificates. " + file, Value: r.PostFormValue("certificate")},
+		{Name: "certificate", Label: "Its certificate", Type: "area", Max: 10_000, Hint: "Use the CA that directly signs the certificates of the devices. " + file, Value: r.PostFormValue("certificate")},
 		{Name: "name", Label: "Name", Optional: true, Max: 100, Value: r.PostFormValue("name")},
 		{Name: "identity", Label: "Where certificates name their holder", Choices: identities, Value: r.PostFormValue("identity")},
 		{Name: "unchecked", Label: "If the revocation status is unknown", Choices: []choice{{"", "refuse the device"}, {"yes", "accept the device"}}, Value: r.PostFormValue("unchecked")},

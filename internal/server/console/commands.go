@@ -107,7 +107,7 @@ func formatInput() input {
 // expiryInput offers the command's usual lifetime first.
 func expiryInput(c command.Definition) input {
 	usual := c.TTL()
-	in := input{Name: "expires", Label: "Expires after", Hint: "Until then, it waits for a device that is offline."}
+	in := input{Name: "expires", Label: "Expires after", Hint: "If the device is offline, the command waits this long."}
 	for i, ttl := range []time.Duration{usual, time.Minute, time.Hour, 24 * time.Hour, command.MaxTTL} {
 		if i == 0 || ttl != usual {
 			in.Choices = append(in.Choices, choice{ttl.String(), formDuration(ttl)})

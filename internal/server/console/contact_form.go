@@ -59,7 +59,7 @@ var contactWays = []contactWay{
 		{Name: "template", Label: "Template", Type: "area", Max: 8192, Example: `{"text": "{{title}}: {{text}}"}`,
 			Hint: "The request's body. Placeholders: " + strings.Join(chat.TemplateNames, ", ")},
 		{Name: "content_type", Label: "Content type", Choices: []choice{{"", "JSON"}, {"application/x-www-form-urlencoded", "Form"}, {"text/plain", "Text"}}},
-		{Name: "token", Label: "Authorization header", Type: "password", Max: 4096, Optional: true, Hint: "Such as: Bearer KEY"},
+		{Name: "token", Label: "Authorization header", Type: "password", Max: 4096, Optional: true, Hint: "Enter the whole value, such as Bearer KEY."},
 	}},
 }
 

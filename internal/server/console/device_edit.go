@@ -14,7 +14,6 @@ import (
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 const (
@@ -85,8 +84,7 @@ func (s *server) showEditDevice(w http.ResponseWriter, r *http.Request, actor ia
 	}
 	p := editDevicePage{frame: f, said: what, Device: d, Form: append(detailInputs(d.Info), position)}
 	if d.Class == records.ClassDevice {
-		p.Form = append(p.Form, input{Name: "gateway", Label: "Behind the gateway", Value: d.Gateway, Hint: "As type:name.",
-			Max: auth.MaxDeviceName, Optional: true})
+		p.Form = append(p.Form, gatewayInput(d.Gateway))
 	}
 	for _, in := range p.Form {
 		name, before := "before."+in.Name, digest(in.Value)
@@ -147,8 +145,14 @@ func (s *server) saveDevice(r *http.Request, actor iam.Actor, d mgmt.Name) error
 			return err
 		}
 	}
+	gateway, reattached := edited(r, "gateway")
+	if reattached {
+		if gateway, err = s.namedDevice(r, actor, d.Org, "gateway"); err != nil {
+			return err
+		}
+	}
 	err = s.registry.Atomically(r.Context(), actor, d.Org, func(ctx context.Context) error {
-		if gateway, changed := edited(r, "gateway"); changed {
+		if reattached {
 			if err := s.registry.Devices.SetDeviceGateway(ctx, actor, d.Org, d.Type, d.ID, gateway); err != nil {
 				return err
 			}

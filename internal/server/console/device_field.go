@@ -22,7 +22,8 @@ import (
 // Every form chooses devices with one text field, for which assets/forms.js proposes values. Commas separate its items:
 //
 //	Freezer-1            a device, by its id
-//	freezer:Freezer-1    the same, for when several types have that id
+//	Bakery freezer       a device, by the name that its owner has given it
+//	freezer:Freezer-1    a device by its type and id, for when several have that id or name
 //	group Cold store     the devices of a group, by its name or its id
 //	type freezer         the devices of a type
 //	all devices
@@ -34,6 +35,7 @@ const (
 	maxNamed   = 1000 // devices in one field
 	// maxConditionDevices is the limit where the devices are stored as a condition, whose length is limited.
 	maxConditionDevices = 10
+	maxSearches         = 20 // of devices by name in one field, each of which reads the fleet
 	maxProposals        = 20 // of each kind
 )
 
@@ -50,6 +52,13 @@ type deviceField struct {
 
 // oneDevice returns the field for exactly one device.
 func oneDevice(name string) deviceField { return deviceField{Name: name, Devices: 1} }
+
+// gatewayInput returns the field for the gateway that a device is behind.
+func gatewayInput(gateway string) input {
+	in := oneDevice("gateway").optional("Behind the gateway", gateway, "")
+	in.Called, in.Hint = "", "If the device does not connect by itself, enter the name of its gateway."
+	return in
+}
 
 // A deviceChoice is the value of a deviceField.
 type deviceChoice struct {
@@ -137,13 +146,14 @@ func (f deviceField) refuse(format string, args ...any) error {
 
 // A deviceFinder reads and writes the text of device fields. It finds only what its person may see.
 type deviceFinder struct {
-	service *devices.Service
-	actor   iam.Actor
-	org     records.Org
+	service   *devices.Service
+	inventory *inventory.Service
+	actor     iam.Actor
+	org       records.Org
 }
 
 func (s *server) deviceFinder(actor iam.Actor, org records.Org) deviceFinder {
-	return deviceFinder{s.registry.Devices, actor, org}
+	return deviceFinder{s.registry.Devices, s.Inventory, actor, org}
 }
 
 // posted reads a form's field. Before there was this field, forms had one for each kind, and a request may still have those.
@@ -195,7 +205,7 @@ func (d deviceFinder) read(ctx context.Context, f deviceField, text string, stor
 	if slices.Contains(stored.Devices, text) {
 		return deviceChoice{Devices: []string{text}}, nil
 	}
-	var words, groups, types []string
+	var items, groups, types []string
 	for item := range strings.FieldsFuncSeq(text, func(r rune) bool { return strings.ContainsRune(",;\r\n", r) }) {
 		item = strings.TrimSpace(item)
 		if group, found := cutWord(item, "group"); found {
@@ -204,22 +214,53 @@ func (d deviceFinder) read(ctx context.Context, f deviceField, text string, stor
 			types = append(types, typ)
 		} else if strings.EqualFold(item, allDevices) {
 			c.All = true
-		} else {
-			words = append(words, strings.Fields(item)...)
+		} else if item != "" {
+			items = append(items, item)
 		}
 	}
-	if d.leavesToHistory(f) && len(words) > 0 && len(groups)+len(types) == 0 {
-		return deviceChoice{Devices: []string{text}}, nil // a topic may have spaces and commas
+	if d.leavesToHistory(f) && len(items) > 0 && len(groups)+len(types) == 0 {
+		return d.deviceOrTopic(ctx, f, text)
 	}
-	if err := f.checkCounts(len(words), len(groups), len(types), c.All); err != nil {
+	if err := f.checkCounts(len(items), len(groups), len(types), c.All); err != nil {
 		return c, err
 	}
 	c.Type = cmp.Or(types...)
 	if c.Groups, err = d.groupIDs(ctx, f, groups); err != nil {
 		return c, err
 	}
-	c.Devices, err = d.fullNames(ctx, f, words, stored.Devices)
-	return c, err
+	if c.Devices, err = d.fullNames(ctx, f, items, stored.Devices); err != nil {
+		return c, err
+	}
+	return c, f.checkCounts(len(c.Devices), 0, 0, false)
+}
+
+// deviceOrTopic leaves a text to the history, unless it is the name of a device. A topic may have spaces and commas.
+func (d deviceFinder) deviceOrTopic(ctx context.Context, f deviceField, text string) (deviceChoice, error) {
+	if auth.CheckDeviceID("id", text) == nil {
+		return deviceChoice{Devices: []string{text}}, nil
+	}
+	found, err := d.called(ctx, text)
+	if len(found) > 1 {
+		return deviceChoice{}, f.ambiguous(text, found)
+	}
+	return deviceChoice{Devices: []string{cmp.Or(cmp.Or(found...), text)}}, err
+}
+
+func (f deviceField) ambiguous(name string, found []string) error {
+	return f.refuse("several devices are called %.100q, so write %s", name, strings.Join(found[:min(len(found), 5)], " or "))
+}
+
+// called returns the devices to which their owner has given a name.
+func (d deviceFinder) called(ctx context.Context, name string) (all []string, err error) {
+	q := inventory.Query{Filter: inventory.Filter{Where: "description = " + strconv.Quote(name)}, Page: iam.Page{Limit: maxProposals}}
+	found, err := d.inventory.Find(ctx, d.actor, d.org.ID, q)
+	if errs.CodeOf(err) == errs.Invalid {
+		return nil, nil // no device can have such a name
+	}
+	for _, row := range found.Rows {
+		all = append(all, row.Type+":"+row.ID)
+	}
+	return all, optional(err)
 }
 
 func (f deviceField) checkCounts(devices, groups, types int, all bool) error {
@@ -229,7 +270,7 @@ func (f deviceField) checkCounts(devices, groups, types int, all bool) error {
 	case all && devices+groups+types > 0, devices > 0 && groups+types > 0:
 		return f.refuse("enter either single devices, or a group or a type, or all devices")
 	case devices > f.Devices && f.Devices == 1:
-		return f.refuse("enter only one device, by a name without spaces")
+		return f.refuse("enter only one device")
 	case devices > f.Devices:
 		return f.refuse("enter at most %d devices, or put them into a group", f.Devices)
 	case groups > f.Groups:
@@ -240,10 +281,14 @@ func (f deviceField) checkCounts(devices, groups, types int, all bool) error {
 	return nil
 }
 
-// fullNames returns each word as TYPE:ID. An id may have colons too, as a MAC address does.
-func (d deviceFinder) fullNames(ctx context.Context, f deviceField, words, stored []string) (all []string, err error) {
+// fullNames returns the devices that items name, as TYPE:ID. An item may also be several ids with spaces between them.
+func (d deviceFinder) fullNames(ctx context.Context, f deviceField, items, stored []string) (all []string, err error) {
+	words := strings.Fields(strings.Join(items, " "))
 	if len(words) == 0 {
 		return nil, nil
+	}
+	if len(words) > maxNamed {
+		return nil, f.checkCounts(len(words), 0, 0, false)
 	}
 	ids := slices.Clone(words)
 	for _, word := range words {
@@ -254,26 +299,59 @@ func (d deviceFinder) fullNames(ctx context.Context, f deviceField, words, store
 	if err != nil && !mayNotLook {
 		return nil, err
 	}
-	for _, word := range words {
-		name := records.SplitName(word)
-		found, quoted := byID[word], strconv.Quote(safetext.Chars(word, maxText))
-		switch {
-		case slices.Contains(byID[name.ID], word), slices.Contains(stored, word), mayNotLook && name.ID != "":
-			found = []string{word}
-		case mayNotLook:
-			return nil, f.refuse("your role cannot look devices up, so write %s with its type, as TYPE:NAME", quoted)
-		case len(found) > 1:
-			return nil, f.refuse("several devices are called %s, so write %s", quoted, strings.Join(found[:min(len(found), 5)], " or "))
-		case len(found) == 0 && (f.Groups > 0 || f.Type):
-			return nil, f.refuse("no device is called %s. Enter %s", quoted, f.takes())
-		case len(found) == 0:
-			return nil, f.refuse("no device is called %s", quoted)
+	meanings := func(word string) []string { // an id may have colons too, as a MAC address does
+		id := records.SplitName(word).ID
+		if slices.Contains(byID[id], word) || slices.Contains(stored, word) || mayNotLook && id != "" {
+			return []string{word}
 		}
-		if !slices.Contains(all, found[0]) {
+		return byID[word]
+	}
+	searches := 0
+	for _, item := range items {
+		words := strings.Fields(item)
+		unknown := slices.IndexFunc(words, func(word string) bool { return len(meanings(word)) == 0 })
+		if unknown < 0 {
+			for _, word := range words {
+				if len(meanings(word)) > 1 {
+					return nil, f.ambiguous(word, meanings(word))
+				}
+				all = append(all, meanings(word)[0])
+			}
+			continue
+		}
+		if searches++; searches > maxSearches {
+			return nil, f.refuse("enter at most %d devices by their names, and the others by their ids", maxSearches)
+		}
+		found, err := d.called(ctx, item)
+		switch {
+		case err != nil:
+			return nil, err
+		case len(found) > 1:
+			return nil, f.ambiguous(item, found)
+		case len(found) == 1:
 			all = append(all, found[0])
+		case unknown > 0: // it begins as a list of ids
+			return nil, f.unknown(words[unknown], mayNotLook)
+		default:
+			return nil, f.unknown(item, mayNotLook)
 		}
 	}
-	return all, nil
+	seen := map[string]bool{}
+	return slices.DeleteFunc(all, func(name string) bool {
+		repeated := seen[name]
+		seen[name] = true
+		return repeated
+	}), nil
+}
+
+func (f deviceField) unknown(name string, mayNotLook bool) error {
+	switch {
+	case mayNotLook:
+		return f.refuse("your role cannot look devices up, so write %.100q with its type, as TYPE:ID", name)
+	case f.Groups > 0 || f.Type:
+		return f.refuse("no device is called %.100q. Enter %s", name, f.takes())
+	}
+	return f.refuse("no device is called %.100q", name)
 }
 
 // groups returns the groups that the person can see. Beyond a page of them, groups have to be given by their ids.

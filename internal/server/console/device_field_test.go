@@ -22,6 +22,7 @@ func (f *fixture) withNamesakes(t *testing.T) {
 	made, err := f.registry.Devices.CreateDevices(t.Context(), f.admin, f.first.Org.ID, []devices.NewDevice{{Device: records.Device{Type: "pump", ID: "twin"}}})
 	must(t, err)
 	must(t, made[0].Err)
+	f.postQuery(t, "/devices/edit", "type=pump&id=twin&description=Bakery+freezer").is(t, http.StatusSeeOther)
 	f.postQuery(t, "/groups", "group=muller&name=Bäckerei+Müller").is(t, http.StatusSeeOther)
 	f.postQuery(t, "/groups/one/add", "group=muller&devices=sensor-1").is(t, http.StatusSeeOther)
 }
@@ -37,6 +38,8 @@ func TestEveryFieldForDevicesReadsTheSame(t *testing.T) {
 	answers := []struct{ kind, text, refusal string }{
 		{"device", "sensor-1", ""},
 		{"device", " pump:twin ", ""},
+		{"device", "Bakery freezer", ""},
+		{"device", "Bakery oven", "no device is called &#34;Bakery oven&#34;"},
 		{"device", "twin", "so write pump:twin or sensor:twin"},
 		{"device", "nobody", "no device is called &#34;nobody&#34;"},
 		{"device", "pump:sensor-1", "no device is called"},
@@ -83,7 +86,7 @@ func TestEveryFieldForDevicesReadsTheSame(t *testing.T) {
 	}
 	f.page(t, "/alarm-rule?name=na&").says(t, `value="sensor-1"`)
 	f.page(t, "/alarm-rule?name=nb&").says(t, `value="pump:twin"`)
-	f.page(t, "/alarm-rule?name=ng&").says(t, `value="group Bäckerei Müller"`)
+	f.page(t, "/alarm-rule?name=ni&").says(t, `value="group Bäckerei Müller"`)
 	f.page(t, "/alarms/explain?rule=Warm&device=sensor-1&")
 	f.postQuery(t, "/routes", "kind=https&name=r&to=https://localhost:1&source=picked&devices=twin").is(t, 422).says(t, "pump:twin or sensor:twin")
 	f.postQuery(t, "/certificates/registered", "do=register&certificate=x&holder=twin").says(t, "pump:twin or sensor:twin")
@@ -101,6 +104,7 @@ func TestFieldForDevicesStaysWithinGroups(t *testing.T) {
 	f.postQuery(t, command, "name=on&devices=sensor-1").is(t, http.StatusSeeOther)
 	f.postQuery(t, command, "name=on&devices=twin").is(t, 422).says(t, "no device is called").omits(t, "pump:twin")
 	f.postQuery(t, command, "name=on&devices=pump:twin").is(t, 422).says(t, "no device is called")
+	f.postQuery(t, command, "name=on&devices=Bakery+freezer").is(t, 422).says(t, "no device is called")
 	f.postQuery(t, "/devices/pick", "kinds=device+group").says(t, `"sensor-1"`).omits(t, "twin")
 }
 

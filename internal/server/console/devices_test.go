@@ -155,13 +155,13 @@ func TestMakeADevice(t *testing.T) {
 		"class":   {"Device", "is one of gateways"},
 		"id":      {"a b", "may contain letters"},
 		"type":    {"sensor", "is one of devices"},
-		"gateway": {"hub:none", "is a gateway itself"},
+		"gateway": {"cellar", "is a gateway itself"},
 	} {
 		other := url.Values{"org": {org}, "class": {"Gateway"}, "type": {"hub"}, "id": {"other"}}
 		other.Set(wrong, want[0])
 		f.post(t, "/devices/new", other).is(t, http.StatusUnprocessableEntity).says(t, want[1])
 	}
-	f.post(t, "/devices/new", url.Values{"org": {org}, "type": {"sensor"}, "id": {"oven"}, "gateway": {"hub:cellar"}}).is(t, http.StatusOK)
+	f.post(t, "/devices/new", url.Values{"org": {org}, "type": {"sensor"}, "id": {"oven"}, "gateway": {"cellar"}}).is(t, http.StatusOK)
 	f.do(t, "GET", "/devices?org="+org+"&gateway=hub:cellar").is(t, http.StatusOK).says(t, ">oven</a>")
 }
 

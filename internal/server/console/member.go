@@ -53,7 +53,7 @@ func (s *server) showMember(w http.ResponseWriter, r *http.Request, actor iam.Ac
 			return err
 		}
 	}
-	p.Until = input{Name: "until", Label: "Member until the end of", Type: "date", Optional: true, Hint: "Leave empty for no expiry."}
+	p.Until = input{Name: "until", Label: "Member until the end of", Type: "date", Optional: true, Hint: "Leave this empty if the membership does not end."}
 	if m.Provided {
 		p.Until.Hint = "Leave empty to let each sign-in renew the membership."
 	}

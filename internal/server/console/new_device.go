@@ -11,7 +11,6 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // A newDevicePage makes a device or a gateway, and then shows its token this once.
@@ -34,7 +33,12 @@ func (s *server) newDevice(w http.ResponseWriter, r *http.Request, actor iam.Act
 // makeDevice makes a device, and its type if there is none of that name yet.
 func (s *server) makeDevice(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	p := newDevicePage{Device: records.Device{Org: org.ID, Class: r.PostFormValue("class"), Type: r.PostFormValue("type"), ID: r.PostFormValue("id"), Gateway: r.PostFormValue("gateway")}}
-	err := s.typeFor(r.Context(), actor, p.Device)
+	gateway, err := s.namedDevice(r, actor, org.ID, "gateway")
+	if err != nil {
+		return showRefusal(w, r, actor, err, s.showNewDevice, p)
+	}
+	p.Device.Gateway = gateway
+	err = s.typeFor(r.Context(), actor, p.Device)
 	var made records.Device
 	var token secret.String
 	create := s.registry.Devices.CreateDeviceWith
@@ -100,7 +104,7 @@ func (s *server) showNewDevice(w http.ResponseWriter, r *http.Request, actor iam
 		{Name: "type", Label: "Type", Type: "id", Called: "type id", Value: d.Type,
 			Hint: "Groups devices of one kind. It is created if it does not exist.", Max: 36, List: "types"},
 		{Name: "class", Label: "It is a", Value: d.Class, Choices: []choice{{records.ClassDevice, "Device"}, {records.ClassGateway, "Gateway, which also acts for other devices"}}},
-		{Name: "gateway", Label: "Behind the gateway", Value: d.Gateway, Hint: "As type:name, if it does not connect itself.", Max: auth.MaxDeviceName, Optional: true},
+		gatewayInput(d.Gateway),
 		{Name: "history", Label: "If a deleted device had this name", Value: r.PostFormValue("history"),
 			Choices: []choice{{"fresh", "Start without its history"}, {"keep", "Take over its history and alarms"}}},
 	}

@@ -35,7 +35,7 @@ func (s *server) showTunnels(w http.ResponseWriter, r *http.Request, actor iam.A
 			Value:   strconv.FormatBool(policy.Consent),
 			Choices: []choice{{"false", "Not required"}, {"true", "Required for each tunnel"}},
 		},
-		{Name: "max", Label: "Time limit", Type: "duration", Hint: "Up to 12 hours", Example: "30 min",
+		{Name: "max", Label: "Time limit", Type: "duration", Hint: "A tunnel closes after this time. The maximum is 12 hours", Example: "30 min",
 			Value: hub.Tunnel{Seconds: policy.MaxSeconds}.Duration()},
 	}
 	return s.render(w, r, p.status(), "tunnels.html", p)

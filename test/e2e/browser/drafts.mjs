@@ -24,7 +24,8 @@ fact("a link from a wiki opens", await page.locator("h1").textContent().then((te
 
 await page.goto(at("/automations/form"));
 await field("name").fill("Evening light");
-await page.getByRole("link", { name: "Monthly" }).click();
+await field("when").selectOption("monthly");
+await field("monthly").waitFor();
 fact("after a choice", await field("name").inputValue());
 
 await page.goto(at("/contacts"));

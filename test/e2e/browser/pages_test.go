@@ -48,7 +48,7 @@ func TestEveryPage(t *testing.T) {
 	a.Call("POST", org+"/apps", map[string]string{"name": long}, nil)
 	a.Call("POST", org+"/traces", map[string]string{"topic": "#"}, nil)
 	a.Call("POST", org+"/groups", map[string]string{"id": "cellar"}, nil)
-	a.Call("POST", org+"/groups", map[string]string{"id": strings.Repeat("a", 36), "name": long, "description": long}, nil)
+	a.Call("POST", org+"/groups", map[string]string{"id": strings.Repeat("a", 36), "description": long}, nil)
 	a.Call("POST", org+"/invitations", map[string]string{"email": "ann@example.com"}, &invitation)
 	a.Call("POST", "/join", map[string]string{"code": invitation.Code, "name": long}, nil)
 	a.Call("POST", org+"/invitations", map[string]string{"email": "bob@example.com"}, &invitation)
