@@ -18,6 +18,7 @@ import (
 type rulePreview struct {
 	Alarms string // how often it would have fired, or why that is not known
 	alarm.Audience
+	Named bool // the rule names somebody to tell
 }
 
 // previewRule answers a form that is being filled in. The page has nothing but the preview.
@@ -37,22 +38,23 @@ func (s *server) previewOf(r *http.Request, actor iam.Actor, org records.Org, ru
 	if r.PostForm.Has("channel") {
 		rule, err = s.postedRule(r, actor, org)
 	}
+	named := len(rule.Notify)+len(rule.Escalate) > 0
 	audience, failure := s.audienceOf(r.Context(), actor, org.ID, rule)
 	if err != nil {
-		return rulePreview{noPreview(err), audience}
+		return rulePreview{noPreview(err), audience, named}
 	}
 	if optional(failure) != nil {
-		return rulePreview{noPreview(failure), audience}
+		return rulePreview{noPreview(failure), audience, named}
 	}
 	if rule.Channel == "" || !rule.HasCondition() {
-		return rulePreview{"Choose a channel and a value to see how often the rule would have fired in the last week.", audience}
+		return rulePreview{"Choose a channel and a value to see how often the rule would have fired in the last week.", audience, named}
 	}
 	rule.Policy = alarm.Policy{Hours: rule.Hours} // its addresses may be no contacts yet
 	preview, err := s.alarms.Preview(r.Context(), actor, org.ID, rule)
 	if err != nil {
-		return rulePreview{noPreview(err), audience}
+		return rulePreview{noPreview(err), audience, named}
 	}
-	return rulePreview{describePreview(preview), audience}
+	return rulePreview{describePreview(preview), audience, named}
 }
 
 // audienceOf returns whom a rule would tell, including the addresses that become contacts when it is saved.

@@ -152,7 +152,7 @@ func ruleFields(rule alarm.Rule, chosen string, hasDevices bool) []input {
 		{Name: "value", Label: "Value", Called: "above,below,equals,rate,silent", Value: value, Max: 100, Placeholder: "value",
 			Hint: "Write a range as 2 to 8, and a time as 10 min", Example: "-15.5"},
 		{Name: "notify1", Label: "Person or address", Called: "notify", Value: cmp.Or(rule.Notify...), List: "contacts", Optional: true,
-			Placeholder: "contact, member or e-mail address", Hint: "Leave this empty to tell every contact that gets alarms of this severity."},
+			Placeholder: "name or e-mail address", Hint: "Leave this empty to tell every contact that gets alarms of this severity."},
 	}
 	if rule.Name == "" {
 		form = append(form, input{Name: "name", Label: "Name", Max: 80, Optional: true, Hint: "People see it in their messages", Example: "Too warm"})
@@ -258,9 +258,9 @@ func (s *server) createRule(r *http.Request, actor iam.Actor, org records.Org) (
 	})
 }
 
-// storedSource returns the device of the rule that the form edits, which may have been deleted since.
+// storedSource returns the device or the topic of the rule that the form edits. That device may have been deleted since.
 func (s *server) storedSource(r *http.Request, actor iam.Actor, org auth.OrgID) (deviceChoice, error) {
-	if !strings.Contains(posted(r, ruleDevices.Name)+posted(r, "device"), ":") {
+	if !strings.ContainsAny(posted(r, ruleDevices.Name)+posted(r, "device"), ":/ ") {
 		return deviceChoice{}, nil // the form shows such a device with its type
 	}
 	rules, err := s.alarms.Rules(r.Context(), actor, org)

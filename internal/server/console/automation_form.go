@@ -152,7 +152,7 @@ func deviceActionFields(d automation.Definition, chosen string) []input {
 	const on = `{"on": true}`
 	devices := automationDevices.input("Devices", chosen)
 	devices.Does = onDevices
-	devices.Hint += " After an alarm, leave this empty to act on the device that raised it."
+	devices.Hint += " For an alarm, an empty field means the device that raised it."
 	where := conditionInput(d.Where)
 	where.Does, where.Example = onDevices, ""
 	expires := secondsField("expires", "Expires after", d.ExpiresSeconds, "The command waits this long for an offline device. The default is at most 1 h.")
@@ -244,6 +244,9 @@ func missingField(r *http.Request) error {
 		if (kind.Value == when || kind.Value == does) && posted(r, kind.Value) == "" {
 			mistakes.Add(errs.E(errs.Invalid, "%s is missing", kind.Value))
 		}
+	}
+	if slices.Contains(strings.Fields(atTimeOfDay), when) && posted(r, "at") == "" {
+		mistakes.Add(errs.E(errs.Invalid, "at is missing"))
 	}
 	return mistakes.Err()
 }

@@ -106,15 +106,18 @@ func (c deviceChoice) condition(where string) string {
 func (f deviceField) takes() string {
 	var ways []string
 	if f.Devices > 0 {
-		ways = append(ways, "the name of a device")
+		ways = append(ways, "a device's name")
 	}
 	if f.Groups > 0 {
-		ways = append(ways, "“group” and its name")
+		ways = append(ways, "“group NAME”")
 	}
 	if f.Type {
-		ways = append(ways, "“type” and its name")
+		ways = append(ways, "“type NAME”")
 	}
-	return strings.Join(ways, ", or ")
+	if len(ways) == 3 {
+		return ways[0] + ", " + ways[1] + " or " + ways[2]
+	}
+	return strings.Join(ways, " or ")
 }
 
 // input returns the field for a form.

@@ -74,10 +74,7 @@ func TestEveryFieldForDevicesReadsTheSame(t *testing.T) {
 			form := strings.ReplaceAll(tt.form, "NAME", "n"+string(rune('a'+i)))
 			a := f.postQuery(t, tt.path, form+"&"+tt.field+"="+url.QueryEscape(want.text))
 			if !slices.Contains(kinds, want.kind) {
-				want.refusal = "and its name"
-				if want.kind != "device" {
-					want.refusal = "enter "
-				}
+				want.refusal = "Devices: enter "
 			}
 			if refused := a.status >= http.StatusBadRequest; refused != (want.refusal != "") || !strings.Contains(a.body, want.refusal) {
 				t.Errorf("%s answers %q with %d %s", tt.path, want.text, a.status, a.matches(`role="alert"[^>]*>(.*?)</p>`))

@@ -71,6 +71,9 @@ var notLists = []string{
 	"/devices", // it has its own head, with the counts
 }
 
+// tools are the pages that list nothing, and are there for their forms.
+var tools = []string{"/settings", "/server/keys", "/live"}
+
 // listsWithoutButton get their entries from elsewhere, which their empty state explains.
 var listsWithoutButton = []string{"/devices/jobs", "/tunnels"}
 
@@ -84,10 +87,16 @@ func TestEveryListFollowsThePattern(t *testing.T) {
 	}
 	for _, address := range pages {
 		path, _, _ := strings.Cut(address, "?")
+		page := elements(f.do(t, "GET", address).is(t, http.StatusOK).document(t), "main")[0]
+		for _, form := range elements(page, "form") {
+			isEmpty := valueOf(form, "method") != "get" && !has(form, "data-edits") && len(controls(form)) > 0
+			if isEmpty && !isFolded(form) && !slices.Contains(tools, path) {
+				t.Errorf("%s has an empty form for %q standing open", address, valueOf(form, "action"))
+			}
+		}
 		if slices.Contains(notLists, path) {
 			continue
 		}
-		page := elements(f.do(t, "GET", address).is(t, http.StatusOK).document(t), "main")[0]
 		heads := elements(page, ".list-head")
 		if len(heads) != 1 {
 			t.Errorf("%s does not begin with the part \"list head\"", address)
@@ -103,11 +112,6 @@ func TestEveryListFollowsThePattern(t *testing.T) {
 		explained := slices.ContainsFunc(elements(page, ".empty"), func(n *html.Node) bool { return len(elements(n, "h2", "p")) >= 2 })
 		if len(elements(page, "tbody", ".chosen")) == 0 && !explained {
 			t.Errorf("%s lists nothing, and does not say what it is for", address)
-		}
-		for _, form := range elements(page, "form") {
-			if valueOf(form, "method") != "get" && !has(form, "data-edits") && !isFolded(form) && len(controls(form)) > 0 {
-				t.Errorf("%s has an empty form for %q standing open", address, valueOf(form, "action"))
-			}
 		}
 	}
 }

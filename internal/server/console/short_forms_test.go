@@ -146,6 +146,7 @@ func TestAutomationKeepsOnlyTheChosenKinds(t *testing.T) {
 	const all = "name=on&days=mon&monthly=3&once=2099-01-01&at=18:00&cron=0+6+*+*+*&zone=UTC&on_alarm=x&on_clear=x&period=week&decimal=comma" +
 		"&report=x&devices=sensor-1&command=on&payload=1&expires=1+h&until_cleared=2"
 	f.postQuery(t, "/automations/form", all+"&when=monthly&does=state").is(t, 422).says(t, "Desired values is missing")
+	f.postQuery(t, "/automations/form", "name=on&when=days&days=mon&does=command&command=on&devices=sensor-1").is(t, 422).says(t, "Time is missing")
 	next := f.postQuery(t, "/automations/form", all+`&when=monthly&does=state&state={"on":true}`).is(t, http.StatusSeeOther).header.Get("Location")
 	next, _, _ = strings.Cut(next, "?")
 	x, err := f.services.Automations.Get(t.Context(), f.admin, f.first.Org.ID, strings.TrimPrefix(next, "/automations/"))

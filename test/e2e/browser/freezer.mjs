@@ -1,7 +1,7 @@
 // Somebody wants to be told of a warm freezer, on a server without e-mail. They only follow links, and make the usual mistakes.
 import { createRequire } from "node:module";
 import { call, event, params, report } from "../clients/lib.mjs";
-import { addMailContact, browser, context, mqtt, open, shot, signIn, unfold } from "./browser.mjs";
+import { add, addMailContact, browser, context, mqtt, open, shot, signIn, unfold } from "./browser.mjs";
 
 const axe = createRequire(new URL("../clients/", import.meta.url))("axe-core").source;
 const page = await open(await context({ colorScheme: "light" }));
@@ -52,6 +52,7 @@ await follow("Choose who is told of alarms");
 await addMailContact(page, "cook", "cook@example.com");
 await shot(page, "freezer-notifications");
 await page.locator('a[href^="/alarms?"]:visible').first().click();
+await add(page, "Add a rule");
 await page.getByText("Who will be told: cook").waitFor();
 
 // Nobody wants to wait ten minutes for a trial.

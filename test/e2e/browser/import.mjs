@@ -1,7 +1,7 @@
 // A person imports a file: first with a mistake, then with a question, and then successfully.
 import { createRequire } from "node:module";
 import { params, report } from "../clients/lib.mjs";
-import { browser, context, open, signIn, shot } from "./browser.mjs";
+import { add, browser, context, open, signIn, shot } from "./browser.mjs";
 
 const axe = createRequire(new URL("../clients/", import.meta.url))("axe-core").source;
 const page = await open(await context({ colorScheme: "light" }));
@@ -14,6 +14,7 @@ async function submit(expected) {
 
 await signIn(page, params.signIn);
 await page.goto(new URL("/dashboards/channels", params.console).href);
+await add(page, "Import past readings");
 await page.locator("#import [name=device]").fill("nobody");
 await choose("time,<b>celsius\n2025-05-20,1\nyesterday,2\n");
 await submit('line 3: "yesterday" is not a time');

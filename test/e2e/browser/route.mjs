@@ -29,7 +29,7 @@ await field("from").fill("iot-2/evt/status/fmt/json");
 await test(/^Topic filter: .* events are on iot-2\/type\//);
 await shot(page, "route-mistake");
 await field("source").selectOption("picked");
-await test(/enter the name of a device/);
+await test(/enter a device's name/);
 await field("devices").fill("cold-1");
 await test(/CA certificate/);
 await field("ca").fill(params.ca);
