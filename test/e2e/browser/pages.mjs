@@ -42,10 +42,11 @@ const unfoldAll = () => [...document.querySelectorAll("details:is(.add, .fold):n
 
 // coveredTitles returns the panels whose tools lie over their title. Without a mouse, those are always shown.
 async function coveredTitles(signedIn) {
-  const phone = await open(await context({ viewport: { width: 390, height: 800 }, isMobile: true, hasTouch: true, storageState: await signedIn.storageState() }));
+  const phone = await open(await context({ viewport: { width: 390, height: 1600 }, isMobile: true, hasTouch: true, storageState: await signedIn.storageState() }));
   await phone.goto(new URL(params.dashboard, params.console).href);
   await phone.locator(".panel-tools .button").first().waitFor();
-  await shot(phone, "dashboard-touch");
+  if (await phone.evaluate(() => matchMedia("(hover: hover)").matches)) return ["the phone has a mouse"];
+  if (params.shots) await phone.screenshot({ path: `${params.shots}/dashboard-touch.png` }); // a picture of the whole page would end the emulation
   return phone.locator(".panel > header").evaluateAll((all) => all.filter((header) => {
     const [title, tools] = [header.querySelector("h2"), header.querySelector(".panel-tools")].map((e) => e.getBoundingClientRect());
     return title.right > tools.left && title.bottom > tools.top;
@@ -121,6 +122,8 @@ const asked = await walk(stranger, [new URL("/sign-in", params.console).href, pa
 step("signing in");
 const page = await openWithAxe();
 await signIn(page, params.signIn);
+await page.goto(new URL("/alarms", params.console).href);
+await page.locator("#alarms tbody tr").first().waitFor(); // the alarm with the long name
 asked.push(...await walk(page, [params.console]));
 asked.push(...await walk(page, params.pages.map((p) => new URL(p, params.console).href))); // to which no link led
 step("a dashboard on a touch screen");

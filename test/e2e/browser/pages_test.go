@@ -70,7 +70,8 @@ func TestEveryPage(t *testing.T) {
 
 	var dashboard, link struct{ ID, URL string }
 	a.Call("POST", org+"/readings", map[string]any{"device": s.Device.ID, "channel": "celsius", "times": []int64{time.Now().UnixMilli()}, "values": []int{4}}, nil)
-	a.Call("POST", org+"/alarm-rules", map[string]any{"name": long, "channel": "celsius", "above": 1, "notify": []string{long}}, nil)
+	a.Call("POST", org+"/alarm-rules", map[string]any{"name": long, "channel": "celsius", "device": "sensor-1", "silent_seconds": 1,
+		"notify": []string{long}}, nil)
 	const declaration = `{"commands": [{"name": "reboot"}, {"name": "stop", "schema": {"properties": {"ramp": {"type": "integer"}}}}]}`
 	a.Call("PUT", org+"/types/sensor/commands", map[string]string{"declaration": declaration}, nil)
 	a.Call("POST", org+"/commands", map[string]any{"devices": []string{"sensor:sensor-1"}, "name": "stop", "payload": `{"ramp": 5}`}, nil)
