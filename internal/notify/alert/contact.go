@@ -273,7 +273,7 @@ func (c *Contact) hide(allowed rbac.Set) {
 	if c.Template != "" {
 		c.Template = Hidden
 	}
-	if c.Address == "" || allowed.Has(rbac.AuditRead) {
+	if c.Address == "" || seesAddresses(allowed) {
 		return
 	}
 	if at := strings.LastIndex(c.Address, "@"); at > 0 {

@@ -61,6 +61,7 @@ func (s *Service) shown(ctx context.Context, a iam.Actor, org auth.OrgID, contac
 		return nil, outage.Wrap(err)
 	}
 	for _, r := range all {
+		r.labelByAddress(allowed)
 		r.hide(allowed)
 		r.checkRules(named)
 		if err := r.checkLastDelivery(ctx, s.DB); err != nil {

@@ -58,7 +58,7 @@ func addListed(ctx context.Context, tx *store.Tx, org auth.OrgID, address string
 	if err != nil {
 		return Contact{}, err
 	}
-	c := Contact{Org: org, ID: id, Name: "address-" + id[len(id)-6:], Origin: FromEmailList, Format: Email, Address: address,
+	c := Contact{Org: org, ID: id, Name: AddressPrefix + id[len(id)-6:], Origin: FromEmailList, Format: Email, Address: address,
 		Gets: GetsAll, Severity: Low, Withheld: withheld, Created: created}
 	return c, c.write(ctx, tx)
 }

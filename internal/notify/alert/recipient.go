@@ -28,7 +28,7 @@ import (
 // A Recipient is a contact with its rights and its groups as they are now. It is not modified once it is made.
 type Recipient struct {
 	Contact
-	Label   string // its name, its address if the server chose the name, or the name of the member whose subscription it is
+	Label   string // its name, or that of the member whose subscription it is; see also LabelledFor
 	Problem string // why it gets nothing now
 	Warning string // why it may get less than its owner expects
 	Capped  bool   // it has got all of its SMS of the last 24 hours
@@ -135,8 +135,6 @@ func (s *Service) recipient(ctx context.Context, c Contact) (*Recipient, error) 
 	switch c.Origin {
 	case FromSubscription:
 		r.Label = cmp.Or(r.member.Name, "a member")
-	case FromEmailList:
-		r.Label = cmp.Or(c.Address, c.Name)
 	case fromOperator:
 		r.Label = "the server's operator"
 	}

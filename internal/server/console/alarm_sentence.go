@@ -99,9 +99,6 @@ func typedSeconds(field, text string) (time.Duration, error) {
 	return d, err
 }
 
-// addressPrefix begins the name of a contact that was made for an address. More people may see a contact's name than its address.
-const addressPrefix = "address-"
-
 // An addressBook has all whom a rule can tell. A rule stores the names of contacts, and its form also takes addresses and members.
 type addressBook struct {
 	contacts []*alert.Recipient
@@ -152,7 +149,7 @@ func (b addressBook) isNewAddress(name string) bool {
 // textFor is the inverse of nameFor: a contact without a name of its own is shown by its address.
 func (b addressBook) textFor(name string) string {
 	for _, c := range b.contacts {
-		if c.Name == name && strings.HasPrefix(name, addressPrefix) && b.nameFor(c.Address) == name {
+		if c.Name == name && c.IsUnnamed() && b.nameFor(c.Address) == name {
 			return c.Address
 		}
 	}
@@ -216,7 +213,7 @@ func (s *server) saveWithContacts(
 		}
 	}()
 	for _, address := range book.newAddresses(rule.Policy) {
-		name := addressPrefix + strings.ToLower(rand.Text()[:6])
+		name := alert.AddressPrefix + strings.ToLower(rand.Text()[:6])
 		contact := alert.Contact{Org: org, Name: name, Format: alert.Email, Address: address, Gets: alert.GetsNamed, Severity: alert.Low}
 		if _, _, err := s.alerts.CreateContact(ctx, actor, contact); err != nil {
 			return rule, err

@@ -61,4 +61,14 @@ func TestRuleTellsAnAddress(t *testing.T) {
 		}
 	}
 	f.page(t, "/alarm-rule?name=B&").says(t, `name="notify1" type="text" value="ann@example.com"`)
+	f.page(t, "/alarms?").says(t, "ann@example.com").omits(t, alert.AddressPrefix)
+	f.page(t, "/contacts?").says(t, ">ann@example.com</a>")
+
+	// A pager's address is its key, so it is not for everybody who sees alarms.
+	_, err := f.alerts.SetEmails(t.Context(), f.admin, f.first.Org.ID, []string{"pager-key@example.com"})
+	must(t, err)
+	f.becomes(t, f.first.Org.ID, "viewer")
+	for _, path := range []string{"/alarms?", "/contacts?", "/alarms/explain?rule=A&device=sensor-1&"} {
+		f.page(t, path).says(t, alert.AddressPrefix).omits(t, "ann@example.com").omits(t, "pager-key")
+	}
 }

@@ -35,7 +35,7 @@ func (s *Service) AudienceOf(ctx context.Context, a iam.Actor, org auth.OrgID, r
 	}
 	r.Severity, r.Where = cmp.Or(r.Severity, alert.Medium), "" // the condition has not been checked
 	all := []Rule{r}
-	err := s.addAudiences(ctx, org, all)
+	err := s.addAudiences(ctx, a, org, all)
 	return all[0].Audience, err
 }
 
@@ -49,14 +49,17 @@ func (s *Service) ReachesSomebody(ctx context.Context, a iam.Actor, org auth.Org
 	if err != nil {
 		return false, err
 	}
-	err = s.addAudiences(ctx, org, rules)
+	err = s.addAudiences(ctx, a, org, rules)
 	return slices.ContainsFunc(rules, func(r Rule) bool { return len(r.Audience.Told) > 0 }), err
 }
 
-func (s *Service) addAudiences(ctx context.Context, org auth.OrgID, rules []Rule) error {
+func (s *Service) addAudiences(ctx context.Context, a iam.Actor, org auth.OrgID, rules []Rule) error {
 	ctx = iam.ForOrg(ctx, org)
 	contacts, err := s.recipients(ctx, org)
 	if err != nil {
+		return err
+	}
+	if contacts, err = s.Alerts.LabelledFor(ctx, a, org, contacts); err != nil {
 		return err
 	}
 	scoped := slices.ContainsFunc(contacts, (*alert.Recipient).Scoped)
@@ -108,7 +111,7 @@ func (r *Rule) audience(contacts []*alert.Recipient, covered []*devices.Facts) (
 		if p.reason == "" {
 			told = append(told, p)
 		} else if p.named {
-			warnings = append(warnings, "the contact "+safetext.Quote(c.Name)+" gets nothing: "+p.reason)
+			warnings = append(warnings, "the contact "+safetext.Quote(c.Label)+" gets nothing: "+p.reason)
 		}
 	}
 	for _, name := range r.contacts() {

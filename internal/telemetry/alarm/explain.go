@@ -116,8 +116,11 @@ func (p plan) verdict(from time.Time, held string) Verdict {
 // visibleContacts returns all contacts, or to a caller who is limited to groups only their own.
 func (s *Service) visibleContacts(ctx context.Context, a iam.Actor, org auth.OrgID, reach devices.Reach) ([]*alert.Recipient, error) {
 	all, err := s.recipients(ctx, org)
-	if err != nil || !reach.Limited() {
-		return all, err
+	if err != nil {
+		return nil, err
+	}
+	if !reach.Limited() {
+		return s.Alerts.LabelledFor(ctx, a, org, all)
 	}
 	foreign := func(c *alert.Recipient) bool { return a.Principal.Kind != auth.Person || c.Person != a.Principal.ID }
 	return slices.DeleteFunc(slices.Clone(all), foreign), nil

@@ -37,7 +37,7 @@ func (s *Service) Rules(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Rul
 		return nil, err
 	}
 	if !reach.Limited() {
-		if err := s.addAudiences(ctx, org, all); err != nil {
+		if err := s.addAudiences(ctx, a, org, all); err != nil {
 			return nil, err
 		}
 	}

@@ -27,7 +27,7 @@ func (s *Service) withWarning(ctx context.Context, a iam.Actor, reader *history.
 	if s.Access.May(ctx, a, reader.Org(), rbac.AlertRead, rbac.WholeOrg) != nil {
 		return all[0]
 	}
-	if err := s.addAudiences(ctx, reader.Org(), all); err != nil {
+	if err := s.addAudiences(ctx, a, reader.Org(), all); err != nil {
 		s.Log.Info("an alarm rule cannot be checked against the contacts", "err", err)
 	}
 	return all[0]

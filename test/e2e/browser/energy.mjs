@@ -110,7 +110,7 @@ await page.getByText("Delete", { exact: true }).waitFor();
 await look(page, "meter-exchanges");
 await page.getByText("Delete", { exact: true }).click();
 await page.getByRole("button", { name: "Delete it" }).click();
-await page.getByText("No exchange has been stated").waitFor();
+await page.getByText("No exchanges yet").waitFor();
 
 // A dashboard without a zone has the viewer's days.
 await page.goto(new URL(`/dashboards/one?org=${params.org}&type=meter&range=today`, params.console).href);
