@@ -30,7 +30,8 @@ const publicURLHint = "The URL must begin with https://. A private address works
 
 var contactWays = []contactWay{
 	{alert.Email, "E-mail", []input{
-		{Name: "address", Label: "E-mail address", Type: "email", Max: 254, Hint: "If the address is not a member's, its owner gets an e-mail and must confirm it first."},
+		{Name: "address", Label: "E-mail address", Type: "email", Max: 254,
+			Hint: "If the address is not a member's, its owner gets an e-mail and must confirm it first."},
 	}},
 	{"sms", "SMS (Twilio)", []input{
 		{Name: "address", Label: "Phone number", Type: "tel", Hint: "Begin with + and the country code."},

@@ -94,7 +94,8 @@ func TestFieldForDevicesStaysWithinGroups(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
 	f.withNamesakes(t)
-	_, err := f.registry.Devices.CreateDevices(t.Context(), f.admin, f.first.Org.ID, []devices.NewDevice{{Device: records.Device{Type: "pump", ID: "sensor-1"}}})
+	namesake := records.Device{Type: "pump", ID: "sensor-1"}
+	_, err := f.registry.Devices.CreateDevices(t.Context(), f.admin, f.first.Org.ID, []devices.NewDevice{{Device: namesake}})
 	must(t, err)
 	f.joinHall(t, "manager")
 	const command = "/devices/jobs/commands"

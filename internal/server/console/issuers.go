@@ -71,8 +71,10 @@ func issuerForm(i credentials.Issuer, profile string) []input {
 			{"discover", "Fetch them through its OpenID configuration"}, {"url", "Fetch them from the JWKS address"}, {"fixed", "Use a fixed key set"}},
 			Hint: "Enter a JWKS address or a key set under More settings."},
 		input{Name: "url", Label: "JWKS address", Value: i.JWKSURL, Type: "url", Max: 1000, Optional: true},
-		input{Name: "jwks", Label: "Fixed key set", Type: "area", Optional: true, Secret: true, Hint: "Paste the public keys as JSON. Leave this empty to keep the stored keys."},
-		input{Name: "ca", Label: "CA certificate (PEM)", Value: i.CA, Type: "area", Optional: true, Hint: "You need this only if the provider's certificate comes from a private CA."},
+		input{Name: "jwks", Label: "Fixed key set", Type: "area", Optional: true, Secret: true,
+			Hint: "Paste the public keys as JSON. Leave this empty to keep the stored keys."},
+		input{Name: "ca", Label: "CA certificate (PEM)", Value: i.CA, Type: "area", Optional: true,
+			Hint: "You need this only if the provider's certificate comes from a private CA."},
 		input{Name: "claim", Label: "Claim that names the client", Value: i.Claim, Usual: "sub", Max: 100},
 		input{Name: "client_id_claim", Label: "Claim that must equal the client id", Value: i.ClientIDClaim, Max: 100, Optional: true},
 	)
@@ -86,7 +88,8 @@ func issuerForm(i credentials.Issuer, profile string) []input {
 			{"registered", "Existing users and devices"}, {"unregistered", "Unregistered: each subject is a client of its own"}}},
 		input{Name: "rules", Label: "The most that a token allows", Value: strings.Join(users.RuleLines(i.Rules), "\n"), Type: "area", Optional: true,
 			Hint: "Required for unregistered clients. " + rulesHint},
-		input{Name: "publish", Label: "Publish claims", Value: strings.Join(i.PublishClaims, "\n"), Type: "area", Optional: true, Folded: true, Hint: claimsHint},
+		input{Name: "publish", Label: "Publish claims", Value: strings.Join(i.PublishClaims, "\n"), Type: "area", Optional: true, Folded: true,
+			Hint: claimsHint},
 		input{Name: "subscribe", Label: "Subscribe claims", Value: strings.Join(i.SubscribeClaims, "\n"), Type: "area", Optional: true, Folded: true},
 	)
 }

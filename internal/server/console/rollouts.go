@@ -113,7 +113,8 @@ func rolloutFields(versions []choice, version string) []input {
 			Value: usual.Timeout, Usual: usual.Timeout},
 		input{Name: "max_failures", Label: "Tolerated failures", Hint: failuresHint, Example: "2%", Value: usual.MaxFailures, Usual: usual.MaxFailures},
 		input{Name: "on_failure", Label: "If more devices fail", Choices: []choice{{"back", "Roll back"}, {"halt", "Halt"}}},
-		input{Name: "window", Label: "Maintenance window", Hint: "Updates start only in these hours", Example: "Mon-Fri 22:00-04:00 Europe/Berlin", Optional: true},
+		input{Name: "window", Label: "Maintenance window",
+			Hint: "Updates start only in these hours", Example: "Mon-Fri 22:00-04:00 Europe/Berlin", Optional: true},
 		input{Name: "fallback", Label: "Fallback version", Hint: "A device rolls back to this version if its previous one is not known.", Optional: true},
 		input{Name: "force", Label: "Devices that had this version before", Choices: []choice{{"no", "Leave them"}, {"yes", "Update them again"}}},
 		input{Name: "confirm", Label: "Consent", Choices: []choice{{"no", "Not needed"}, {"yes", "Each hawkBit device must confirm"}}})...)
