@@ -81,10 +81,9 @@ func (s *server) askToSignIn(w http.ResponseWriter, r *http.Request, download bo
 	case next == "/" && r.Header.Get("Sec-Fetch-Site") == "none": // somebody has typed the server's name
 		return redirect(w, r, signInPath)
 	case comesFromElsewhere(r) && download:
-		return s.render(w, r, http.StatusUnauthorized, "lead.html", leadPage{Title: "Download", Text: "This link downloads a file from KeepMQ.", To: again})
+		return s.render(w, r, http.StatusOK, "lead.html", leadPage{Title: "Download", Text: "This link downloads a file from KeepMQ.", To: again})
 	case comesFromElsewhere(r):
-		w.Header().Set("Refresh", "0; url="+again)
-		return s.render(w, r, http.StatusUnauthorized, "lead.html", leadPage{Title: "One moment", To: again})
+		return s.lead(w, r, leadPage{Title: "One moment", To: again})
 	case next == "/":
 		return redirect(w, r, signInPath)
 	}

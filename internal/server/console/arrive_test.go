@@ -58,7 +58,7 @@ func TestEveryAddressCanBeLinkedAndBookmarked(t *testing.T) {
 			t.Errorf("%s: signing in leads to %q", address, got)
 		}
 		// The browser withholds the session's cookie from a request that another site began.
-		linked := f.asStranger(t, "GET", address, "Sec-Fetch-Site", "cross-site", "Sec-Fetch-Dest", "document").is(t, http.StatusUnauthorized)
+		linked := f.asStranger(t, "GET", address, "Sec-Fetch-Site", "cross-site", "Sec-Fetch-Dest", "document").is(t, http.StatusOK)
 		again := "/sign-in?" + url.Values{"next": {address}}.Encode()
 		if leads := linked.header.Get("Refresh") == "0; url="+again; leads == download {
 			t.Errorf("%s: from another site, it leads on by itself: %v", address, leads)
@@ -99,7 +99,8 @@ func TestSigningInLeadsOnlyIntoTheConsole(t *testing.T) {
 	f.post(t, "/account/address", url.Values{"email": {"ann@example.com"}}).is(t, http.StatusOK)
 	f.post(t, "/account/password", url.Values{"password": {password}}).is(t, http.StatusOK)
 	signIn := func(next string) string {
-		return f.post(t, "/sign-in", url.Values{"email": {"ann@example.com"}, "password": {password}, "next": {next}}).is(t, http.StatusSeeOther).header.Get("Location")
+		form := url.Values{"email": {"ann@example.com"}, "password": {password}, "next": {next}}
+		return f.post(t, "/sign-in", form).is(t, http.StatusSeeOther).header.Get("Location")
 	}
 	if to := signIn("/devices?q=a%26b"); to != "/devices?q=a%26b" {
 		t.Errorf("signing in leads to %s", to)

@@ -31,7 +31,8 @@ func FuzzPage(f *testing.F) {
 		if w.Code >= 500 && w.Code != http.StatusServiceUnavailable {
 			t.Fatalf("%s %q %q: %d %s", method, target, cookie, w.Code, w.Body)
 		}
-		if (path == "/" || path == "/events" || path == "/audit") && w.Code == http.StatusOK {
+		leadsToSignIn := strings.HasPrefix(w.Header().Get("Refresh"), "0; url=/sign-in?") && strings.Contains(w.Body.String(), "<h1>One moment</h1>")
+		if (path == "/" || path == "/events" || path == "/audit") && w.Code == http.StatusOK && !leadsToSignIn {
 			t.Fatalf("%s %q %q: a stranger is let in", method, target, cookie)
 		}
 		if strings.Contains(w.Header().Get("Set-Cookie"), "=") && w.Code == http.StatusSeeOther && method == "POST" && strings.HasPrefix(path, "/sign-in/") {

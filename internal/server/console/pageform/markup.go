@@ -101,6 +101,7 @@ func (t *token) toggle(key string, on bool) {
 type pageForm struct {
 	*token
 	fields []*formField
+	id     string // tells it from the page's other forms, and from the same form for another thing; see editForms
 }
 
 // A formField is a control with a name.

@@ -189,19 +189,19 @@ func (f *formField) shownValue() (value string) {
 	return f.get("value")
 }
 
-// identity tells a form from the others of its page, and from the same form for another thing.
-func (form *pageForm) identity() string {
+// subject says where a form is sent, and what it is about.
+func (form *pageForm) subject() string {
 	words := []string{form.get("action")}
 	for _, f := range form.fields {
 		if f.get("type") == "hidden" && f.name != stampField && !f.has("data-from") {
 			words = append(words, f.name, f.get("value"))
 		}
 	}
-	return digest(strings.Join(words, "\x00"))
+	return strings.Join(words, "\x00")
 }
 
 func (form *pageForm) stamp(from Source) stamp {
-	s := stamp{Source: from, form: form.identity(), action: form.get("action"), digests: map[string]string{}}
+	s := stamp{Source: from, form: form.id, action: form.get("action"), digests: map[string]string{}}
 	var names []string
 	for _, x := range form.slots() {
 		if !x.ticks {
@@ -224,8 +224,16 @@ func (s stamp) shows(x slot, value string) bool {
 	return shown == digest(value)
 }
 
+// editForms returns the forms that edit something, with their ids.
 func (m markup) editForms() []*pageForm {
-	return slices.DeleteFunc(m.forms(), func(form *pageForm) bool { return !form.has("data-edits") })
+	forms := slices.DeleteFunc(m.forms(), func(form *pageForm) bool { return !form.has("data-edits") })
+	seen := map[string]int{} // several may edit parts of one thing
+	for _, form := range forms {
+		subject := form.subject()
+		form.id = digest(subject + strconv.Itoa(seen[subject]))
+		seen[subject]++
+	}
+	return forms
 }
 
 // Edits reports whether a page may have a form that needs a stamp.
@@ -243,7 +251,7 @@ func Stamp(page, stored []byte, from Source, values url.Values) []byte {
 	sent, _ := parseStamp(values.Get(stampField))
 	m := parseMarkup(page)
 	for _, form := range m.editForms() {
-		s, found := stamps[form.identity()]
+		s, found := stamps[form.id]
 		if !found && stamps[sent.form].action == form.get("action") {
 			s, found = stamps[sent.form]
 		}
@@ -266,7 +274,7 @@ type conflictField struct{ key, stored string }
 func Merge(values url.Values, stored []byte) *Conflict {
 	shown, _ := parseStamp(values.Get(stampField))
 	forms := parseMarkup(stored).editForms()
-	i := slices.IndexFunc(forms, func(form *pageForm) bool { return form.identity() == shown.form })
+	i := slices.IndexFunc(forms, func(form *pageForm) bool { return form.id == shown.form })
 	if i < 0 || forms[i].stamp(shown.Source).layout != shown.layout {
 		return new(Conflict)
 	}
@@ -314,7 +322,7 @@ func (c *Conflict) Show(stored []byte, values url.Values, who string) []byte {
 func (c *Conflict) mark(m markup, values url.Values) {
 	shown, _ := parseStamp(values.Get(stampField))
 	for _, form := range m.editForms() {
-		if form.identity() != shown.form {
+		if form.id != shown.form {
 			continue
 		}
 		slots := form.slots()

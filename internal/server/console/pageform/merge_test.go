@@ -125,7 +125,11 @@ func TestSavingAgainDecidesAConflict(t *testing.T) {
 
 func TestFormWithOtherFieldsIsNotMerged(t *testing.T) {
 	x := thing{"text": "a"}
-	for _, change := range [][2]string{{`<input name="row"`, `<input name="row"><input name="row"`}, {`name="id" value="1"`, `name="id" value="2"`}, {" data-edits", ""}} {
+	for _, change := range [][2]string{
+		{`<input name="row"`, `<input name="row"><input name="row"`},
+		{`name="id" value="1"`, `name="id" value="2"`},
+		{" data-edits", ""},
+	} {
 		stored := []byte(strings.Replace(string(x.page()), change[0], change[1], 1))
 		if Merge(x.sentBy(stamped(x)), stored) == nil {
 			t.Errorf("it is merged with %s", stored)
@@ -135,6 +139,15 @@ func TestFormWithOtherFieldsIsNotMerged(t *testing.T) {
 	stored := strings.Replace(string(x.page()), "<button", `<input type="checkbox" name="tick" value="new" checked><button`, 1)
 	if Merge(values, []byte(stored)) != nil || !slices.Equal(values["tick"], []string{"new"}) {
 		t.Errorf("a new tick is lost: %v", values)
+	}
+}
+
+func TestTwoFormsForOneThing(t *testing.T) {
+	const second = `<form method="post" action="/t" data-edits><input type="hidden" name="id" value="1"><input name="other"></form>`
+	page := append(thing{"text": "a"}.page(), second...)
+	values := thing{"text": "b"}.sentBy(Stamp(page, page, Source{Page: "/t"}, nil))
+	if Merge(values, page) != nil {
+		t.Error("the first form is compared with the second")
 	}
 }
 
