@@ -156,8 +156,8 @@ var installation = []navRow{
 	{Words: "Local networks", Path: localNetworksPath},
 	{Words: "Cluster", Path: "/cluster"},
 	{Words: "Notices", Path: noticesPath},
-	{Words: "Server incidents", Path: "/incidents"},
-	{Words: "Server audit log", Path: "/audit"},
+	{Words: "Incidents", Path: "/incidents"},
+	{Words: "Audit log", Path: "/audit"},
 }
 
 // A navSection is one subject, with the pages that a person may see.
