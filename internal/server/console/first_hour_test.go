@@ -18,7 +18,8 @@ import (
 // joinAs signs in a new member of the whole organisation, who does not administer the server.
 func (f *fixture) joinAs(t *testing.T, role string) {
 	t.Helper()
-	_, code, err := f.registry.People.Invite(t.Context(), f.admin, people.Invitation{Org: f.first.Org.ID, Email: strings.ToLower(role) + "@example.com", Role: role}, 0)
+	invitation := people.Invitation{Org: f.first.Org.ID, Email: strings.ToLower(role) + "@example.com", Role: role}
+	_, code, err := f.registry.People.Invite(t.Context(), f.admin, invitation, 0)
 	must(t, err)
 	f.do(t, "POST", "/sign-out").is(t, http.StatusSeeOther)
 	f.post(t, "/join/"+code.Reveal(), url.Values{"new": {"yes"}, "name": {"Olga"}}).is(t, http.StatusSeeOther)

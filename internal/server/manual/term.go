@@ -43,8 +43,8 @@ func newTerm(word string) term {
 	root := stem(word)
 	stems := append([]string{root}, synonyms[root]...)
 	stems = append(stems, synonyms[strings.TrimSuffix(word, "s")]...)
-	if spelled := stem(british.Replace(word)); len(word) > len("sizes") {
-		stems = append(stems, spelled)
+	if len(word) > len("sizes") {
+		stems = append(stems, stem(british.Replace(word)))
 	}
 	if n := len(root); n > shortestStem && root[n-1] == root[n-2] && root != word { // "stopped"
 		stems = append(stems, root[:n-1])

@@ -230,11 +230,7 @@ func New(c Config) Set {
 		Now:       time.Now,
 	})
 	s.Automations = newAutomations(c, s)
-	if c.Networks == nil {
-		c.Networks = new(localnet.List)
-	}
-	s.Deliveries, s.Routes = newRoutes(c)
-	s.LocalNetworks = localnet.New(localnet.Config{DB: c.DB, People: c.Registry.People, List: c.Networks, Changed: s.Deliveries.Sync})
+	s.Deliveries, s.Routes, s.LocalNetworks = newRoutesWithNetworks(c)
 	c.Registry.Access.AddBelongings(s.Dashboards.Belongings(), s.Routes.Belongings(), s.Automations.Belongings(), s.Commands.Belongings())
 	s.Configuration = newConfiguration(c, s.Routes)
 	s.Incidents = newIncidents(c, s)
@@ -349,6 +345,15 @@ func newDesired(c Config, dispatcher *downlink.Dispatcher) *desired.Service {
 		Refusals:  c.Registry.RefusalLog,
 		Log:       c.Log,
 	})
+}
+
+// newRoutesWithNetworks builds the routes, and the service that says which private networks they may reach.
+func newRoutesWithNetworks(c Config) (*delivery.Runner, *route.Service, *localnet.Service) {
+	if c.Networks == nil {
+		c.Networks = new(localnet.List)
+	}
+	runner, routes := newRoutes(c)
+	return runner, routes, localnet.New(localnet.Config{DB: c.DB, People: c.Registry.People, List: c.Networks, Changed: runner.Sync})
 }
 
 func newRoutes(c Config) (*delivery.Runner, *route.Service) {

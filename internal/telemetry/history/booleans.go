@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
@@ -64,8 +65,8 @@ func (r *recorder) storeBooleans(ctx context.Context, all []typeChannel) error {
 	defer cancel()
 	return r.s.DB.Update(ctx, func(tx *store.Tx) error {
 		const insert = `INSERT INTO boolean_channel (org, type, channel)
-			SELECT org, id, CAST($3 AS TEXT) FROM device_type
-			WHERE org = $1 AND id = $2 AND (SELECT COUNT(*) FROM boolean_channel WHERE org = $1) < $4
+			SELECT t.org, t.id, CAST($3 AS TEXT)` + records.FromTypes + `
+			WHERE t.org = $1 AND t.id = $2 AND (SELECT COUNT(*) FROM boolean_channel WHERE org = $1) < $4
 			ON CONFLICT DO NOTHING`
 		for _, key := range all {
 			if err := store.Exec(ctx, tx, insert, r.org, key.typ, key.channel, maxBooleans); err != nil {

@@ -51,7 +51,7 @@ await page.getByRole("dialog").getByRole("heading", { name: "Manual" }).waitFor(
 await shot(page, "search");
 await page.keyboard.press("ArrowDown");
 await page.keyboard.press("Enter");
-await page.getByRole("heading", { level: 1, name: "Rollouts" }).waitFor();
+await page.getByRole("heading", { level: 1, name: "Firmware" }).waitFor();
 report("complaints", page.complaints);
 device.end(true);
 await browser.close();
