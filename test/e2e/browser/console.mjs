@@ -30,7 +30,7 @@ const shows = (d, event, name, text) => field(d, event, name).locator("dd").filt
 const first = await device(params.device);
 await send(first, "status", JSON.stringify({ celsius: 21.5, door: true, place: { floor: 2 } }));
 await shows(params.device, "status", "celsius", "21.5");
-await shows(params.device, "status", "door", "1");
+await shows(params.device, "status", "door", "true");
 await shows(params.device, "status", "place.floor", "2");
 for (let i = 0; i < 10; i++) await send(first, "status", JSON.stringify({ celsius: 22 + i / 4 }));
 await shows(params.device, "status", "celsius", "24.25");

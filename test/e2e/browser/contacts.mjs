@@ -77,7 +77,7 @@ await customer.goto(new URL("/alarms", params.console).href);
 await shot(customer, "contact-customer");
 await follow(customer, "Get them by e-mail");
 await customer.locator("[name=often]").selectOption("now");
-await press(customer.getByRole("region", { name: "Alarms and alerts by e-mail" }), "Save");
+await press(customer, "Save");
 await customer.goto(new URL("/alarms", params.console).href);
 await customer.getByText("You have subscribed").waitFor();
 
