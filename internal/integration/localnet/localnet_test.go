@@ -67,7 +67,7 @@ func TestConfigurationDecides(t *testing.T) {
 	if err := s.Allow(ctx, w.Admin, "10.0.0.2"); errs.CodeOf(err) != errs.Conflict || s.allows("10.0.0.1") || !s.allows("10.9.0.1") {
 		t.Errorf("the configuration does not decide alone: %v", err)
 	}
-	if remedy := Remedy(s.cfg.List.Guard(), netip.MustParseAddr("10.0.0.2")); !strings.Contains(remedy, "routes.allow") {
+	if remedy := RemedyFor(s.cfg.List.Guard(), netip.MustParseAddr("10.0.0.2")); !strings.Contains(remedy, `{allow: ["10.0.0.2/32"]}`) {
 		t.Errorf("the remedy is %q", remedy)
 	}
 }

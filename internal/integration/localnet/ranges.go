@@ -64,5 +64,16 @@ func Remedy(guard webhook.Guard, addr netip.Addr) string {
 	return "only the server's operator can allow it, with routes.allow in the configuration file and a restart"
 }
 
+// RemedyFor is Remedy for an address that the person has typed. Where only the configuration helps, it adds the line for that.
+func RemedyFor(guard webhook.Guard, addr netip.Addr) string {
+	remedy := Remedy(guard, addr)
+	addr = addr.Unmap()
+	single := netip.PrefixFrom(addr, addr.BitLen())
+	if strings.HasSuffix(remedy, Page) || !addr.IsLoopback() && check(single) != nil {
+		return remedy
+	}
+	return remedy + `. The line is routes: {allow: ["` + single.String() + `"]}`
+}
+
 // Page is where the console has the allowed networks.
 const Page = "Server > Local networks"

@@ -32,7 +32,7 @@ func CheckHosts(guard webhook.Guard, u *url.URL, sockets ...string) error {
 	for _, address := range addresses {
 		addr, err := netip.ParseAddr((&url.URL{Host: address}).Hostname())
 		if err == nil && guard.Check(addr) != nil {
-			return errs.E(errs.Invalid, "%s is not on the public internet; %s", addr, localnet.Remedy(guard, addr))
+			return errs.E(errs.Invalid, "%s is not on the public internet; %s", addr, localnet.RemedyFor(guard, addr))
 		}
 	}
 	return nil

@@ -115,6 +115,7 @@ func TestPagesShowNames(t *testing.T) {
 	_, err = f.alerts.SetEmails(t.Context(), f.admin, f.first.Org.ID, []string{"desk@example.com"})
 	must(t, err)
 	f.do(t, "GET", "/contacts").says(t, ">desk@example.com</a>")
+	f.do(t, "GET", "/alarms").says(t, "desk@example.com").omits(t, ">address-")
 	uuid := regexp.MustCompile(`.{0,30}[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}`)
 	pages := f.walk(t)
 	for address, text := range pages {
