@@ -169,7 +169,7 @@ func (s *Service) problem(c *Contact) string {
 	case c.Format == Email && !s.Mail.Ready():
 		return "this server sends no e-mail; its administrator can set up a mail server"
 	case c.Consent == Unconfirmed:
-		return "its address is not confirmed yet; testing the contact sends the request again"
+		return "its address is not confirmed yet; test the contact to send it a request"
 	case c.Consent == Unsubscribed:
 		return "its address has unsubscribed; testing the contact asks it to confirm again"
 	}

@@ -39,6 +39,9 @@ func (s *server) checklist(ctx context.Context, actor iam.Actor, p *overviewPage
 		}
 		all = append(all, step)
 	}
+	if p.Operator { // before the alarm, whose address is asked by e-mail to confirm
+		all = append(all, setupStep{"Set up e-mail", "Send alarms, invitations and password resets.", "/server/mail", s.registry.People.SendsMail()})
+	}
 	if p.MayForAll("alert:write") {
 		reaches, err := s.alarms.ReachesSomebody(ctx, actor, p.Org.ID)
 		if optional(err) != nil {
@@ -51,10 +54,8 @@ func (s *server) checklist(ctx context.Context, actor iam.Actor, p *overviewPage
 		if err != nil {
 			return nil, err
 		}
-		backedUp := slices.ContainsFunc(backups.Places, func(place backup.Place) bool { return len(place.Backups) > 0 })
-		all = append(all,
-			setupStep{"Set up e-mail", "Send alarms, invitations and password resets.", "/server/mail", s.registry.People.SendsMail()},
-			setupStep{"Set up backups", "Keep your data if this server is lost.", newBackupPath, backedUp})
+		backedUp := slices.ContainsFunc(backups.Places, func(place backup.Place) bool { return len(place.Backups) > 0 && !place.OnDataDisk })
+		all = append(all, setupStep{"Set up backups", "Keep a copy on another disk, in case this one is lost.", newBackupPath, backedUp})
 	}
 	if all.Finished() == len(all) {
 		return nil, nil
@@ -64,7 +65,7 @@ func (s *server) checklist(ctx context.Context, actor iam.Actor, p *overviewPage
 
 // deviceStep is done once the organisation has a device or an MQTT user. The device that a new server makes counts when it has connected.
 func (s *server) deviceStep(ctx context.Context, p *overviewPage) (step setupStep, err error) {
-	step = setupStep{Words: "Connect a device", Why: "See its first reading here.", Address: pageOf(startPath+"/device", p.Org.ID)}
+	step = setupStep{Words: "Add a device", Why: "Get what it needs to connect.", Address: pageOf(startPath+"/device", p.Org.ID)}
 	step.Done = p.Summary.Counts.Total > 0
 	if missing := p.Summary.Missing; p.Summary.Counts.Total == 1 && len(missing) == 1 {
 		isExample := registry.IsFirstDevice(missing[0].Name())

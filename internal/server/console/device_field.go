@@ -224,6 +224,15 @@ func (d deviceFinder) read(ctx context.Context, f deviceField, text string, stor
 	if d.leavesToHistory(f) && len(items) > 0 && len(groups)+len(types) == 0 {
 		return d.deviceOrTopic(ctx, f, text)
 	}
+	if len(items) > 1 && len(groups)+len(types) == 0 { // a device's name may have a comma
+		named, err := d.called(ctx, text)
+		if err != nil {
+			return c, err
+		}
+		if len(named) == 1 {
+			items = named
+		}
+	}
 	if err := f.checkCounts(len(items), len(groups), len(types), c.All); err != nil {
 		return c, err
 	}

@@ -59,6 +59,38 @@ await page.locator('form[action="/settings"] button.primary').click();
 await shot(page, "conflict");
 fact("a conflict", [await page.locator(".wrong").textContent(), await field("name").inputValue()]);
 
+// The other window changes what this one has left, with and without typing.
+const rename = async (name) => {
+  await other.locator('form[action="/settings"] [name="name"]').fill(name);
+  await other.locator('form[action="/settings"] button.primary').click();
+};
+await page.goto(at("/settings"));
+await page.getByRole("button", { name: "Discard them" }).click();
+await field("name").fill("Hot rooms");
+await page.goto(at("/contacts"));
+await rename("Dry rooms");
+await page.goBack();
+fact("a draft in conflict", [await page.locator(".wrong").textContent(), await field("name").inputValue()]);
+
+const mode = (p) => p.locator('form[data-edits] [name="mode"]');
+const setNetworks = async (how) => {
+  await other.goto(at("/settings/networks"));
+  await mode(other).selectOption(how);
+  await other.locator('form[data-edits] [name="ranges"]').fill("192.0.2.0/24");
+  await other.getByRole("button", { name: "Preview" }).click();
+  await other.getByRole("button", { name: "Apply" }).click();
+};
+await setNetworks("allow");
+await page.goto(at("/settings/networks"));
+await page.goto(at("/contacts"));
+await setNetworks("deny");
+await page.goBack();
+await page.waitForLoadState("networkidle");
+fact("an untouched list after Back", await mode(page).inputValue());
+
+await page.locator('form[data-edits] [name="ranges"]').fill("https://example.org/hook?token=hunter2");
+fact("a query is in a draft", (await stored()).includes("hunter2"));
+
 await page.getByRole("button", { name: "Sign out" }).click();
 fact("after signing out", (await stored()).includes("Hot rooms"));
 await browser.close();

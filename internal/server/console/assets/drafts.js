@@ -7,7 +7,8 @@
   const person = document.body.dataset.person; // there is none on a page without navigation
   const refused = () => document.querySelector("main[data-refused]") !== null;
 
-  // state.drafts has, by a form's key, its values and whether it was sent. state.carried is for the next page only.
+  // state.drafts has, by a form's key, its values, what the page had in their place, and whether it was sent.
+  // state.carried is for the next page only.
   function load() {
     try {
       return JSON.parse(sessionStorage.getItem(place)) ?? { drafts: {} };
@@ -27,11 +28,13 @@
     }
   }
 
-  // The address of a webhook is a secret too, and so is one with a password.
+  // The address of a webhook is a secret too, and so is one with a password or a query.
   const secrets = '[type="password"], [type="file"], [data-secret], [autocomplete="one-time-code"], [data-keep-secrets] [type="url"]';
-  const hasPassword = (field) => /:\/\/[^\s/]*:[^\s/]*@|PRIVATE KEY|"(password|secret|token)"\s*:\s*"[^"]/i.test(field.value);
+  const hasSecret = (field) => /:\/\/[^\s/]*:[^\s/]*@|:\/\/\S*\?|PRIVATE KEY|(password|secret|token)"?\s*[:=]\s*"?[^"\s]/i.test(field.value);
   // A tick that selects a row, or confirms a danger, is no work, and must not come back by itself.
   const passing = '[type="hidden"], [type="search"], [form], .confirm *';
+  // A hidden field in a fieldset names that row. Rows may come and go while there is a draft.
+  const rowName = 'fieldset > [type="hidden"]';
   const isTick = (field) => field.type === "checkbox" || field.type === "radio";
   const keeps = (form) => person && form?.getAttribute("method") === "post" && form.closest("main");
   const forms = () => [...document.forms].filter(keeps);
@@ -43,8 +46,10 @@
     const seen = {};
     for (const field of form.querySelectorAll(":is(input, select, textarea)[name]")) {
       if (field.disabled || field.matches(secrets) || field.matches(passing)) continue;
-      seen[field.name] = (seen[field.name] ?? 0) + 1;
-      fields.set(isTick(field) ? `${field.name}=${field.value}` : `${field.name}#${seen[field.name]}`, field);
+      const row = field.closest("fieldset")?.querySelector(rowName)?.value ?? "";
+      const name = `${row}/${field.name}`;
+      seen[name] = (seen[name] ?? 0) + 1;
+      fields.set(isTick(field) ? `${name}=${field.value}` : `${name}#${seen[name]}`, field);
     }
     return fields;
   }
@@ -53,7 +58,7 @@
   function keyOf(form) {
     const action = new URL(form.getAttribute("action") ?? "", location);
     action.searchParams.delete("done");
-    const about = [...form.querySelectorAll('[type="hidden"]:not([name="shown"], [data-from])')].map((field) => [field.name, field.value]);
+    const about = [...form.querySelectorAll(`[type="hidden"]:not([name="shown"], [data-from], ${rowName})`)].map((field) => [field.name, field.value]);
     const button = form.querySelector("button[name]");
     let hash = 0n; // hidden fields may be large, or confidential
     for (const letter of JSON.stringify([action.search, about, button?.name, button?.value])) hash = BigInt.asUintN(64, hash * 1000003n + BigInt(letter.codePointAt(0)));
@@ -66,12 +71,15 @@
     return field.value;
   }
 
-  function isChanged(field) {
-    if (isTick(field)) return field.checked !== field.defaultChecked;
-    if (field.multiple) return [...field.options].some((option) => option.selected !== option.defaultSelected);
-    if (field.options) return field.selectedIndex !== Math.max([...field.options].findLastIndex((option) => option.defaultSelected), 0);
-    return field.value !== field.defaultValue;
+  // shownIn returns the value that a field had when the page came.
+  function shownIn(field) {
+    if (isTick(field)) return field.defaultChecked;
+    if (!field.options) return field.defaultValue;
+    const chosen = [...field.options].filter((option) => option.defaultSelected).map((option) => option.value);
+    return field.multiple ? chosen.join("\n") : (chosen.at(-1) ?? field.options[0]?.value ?? "");
   }
+
+  const isChanged = (field) => valueOf(field) !== shownIn(field);
 
   function setValue(field, value) {
     if (isTick(field)) field.checked = value;
@@ -83,15 +91,23 @@
   const echoed = new WeakSet();
 
   function typedInto(form) {
-    const typed = [...fieldsOf(form)].filter(([, field]) => (isChanged(field) || echoed.has(field)) && !hasPassword(field));
+    const typed = [...fieldsOf(form)].filter(([, field]) => (isChanged(field) || echoed.has(field)) && !hasSecret(field));
     return Object.fromEntries(typed.map(([key, field]) => [key, valueOf(field)]));
   }
 
   function save(form, sent) {
     const values = typedInto(form);
+    const fields = fieldsOf(form);
+    const key = keyOf(form);
     update((state) => {
-      delete state.drafts[keyOf(form)]; // so that it is the newest
-      if (Object.keys(values).length > 0) state.drafts[keyOf(form)] = { values, sent };
+      const earlier = state.drafts[key]?.before;
+      const before = {};
+      for (const name of Object.keys(values)) {
+        const field = fields.get(name);
+        if (!hasSecret({ value: String(shownIn(field)) })) before[name] = earlier?.[name] ?? shownIn(field);
+      }
+      delete state.drafts[key]; // so that it is the newest
+      if (Object.keys(values).length > 0) state.drafts[key] = { values, before, sent };
     });
   }
 
@@ -117,11 +133,24 @@
     const button = Object.assign(document.createElement("button"), { type: "button", className: "quiet", textContent: "Discard them" });
     button.addEventListener("click", () => {
       form.reset();
+      for (const mark of form.querySelectorAll(".wrong")) mark.remove();
       discard(form);
       note.remove();
     });
     note.append(button);
     form.prepend(note);
+  }
+
+  // markConflicts says where somebody has changed a field since the draft was typed, so that saving does not undo that unseen.
+  function markConflicts(form, before) {
+    for (const [name, field] of fieldsOf(form)) {
+      if (!(name in before) || echoed.has(field) || shownIn(field) === before[name] || !isChanged(field)) continue;
+      const words = [...(field.options ?? [])].find((option) => option.value === shownIn(field))?.text ?? shownIn(field);
+      const text = `Somebody has changed this meanwhile. It is now${words === "" ? " empty." : `: ${words}`}`;
+      field.after(Object.assign(document.createElement("strong"), { className: "wrong", role: "alert", textContent: text }));
+      field.ariaInvalid = "true";
+      field.scrollIntoView({ block: "center" });
+    }
   }
 
   // settle decides about the drafts that were sent. One that the answer refuses, or shows again as a preview does, is not saved yet.
@@ -148,6 +177,7 @@
         fill(form, carried.values);
       } else if (fill(form, drafts[keyOf(form)]?.values ?? {}).length > 0) {
         announce(form);
+        if (form.matches("[data-edits]")) markConflicts(form, drafts[keyOf(form)].before);
       }
     }
   }

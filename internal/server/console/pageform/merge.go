@@ -256,6 +256,8 @@ func Stamp(page, stored []byte, from Source, values url.Values) []byte {
 			s, found = stamps[sent.form]
 		}
 		if found {
+			// After Back, a browser would put old values into the new page. They would pass for the person's changes.
+			form.set("autocomplete", "off")
 			form.source += `<input type="hidden" name="` + stampField + `" value="` + html.EscapeString(s.String()) + `">`
 		}
 	}
