@@ -161,6 +161,19 @@ func TestAlarmRingsOnce(t *testing.T) {
 	if l := mail.Next(t, "ann@example.com", 0); !strings.Contains(l.Text, "Too warm") {
 		t.Errorf("e-mail: %s", l.Text)
 	}
+	// A crash before the server has noted the delivery would make the e-mail go out again.
+	var contacts struct{ Items []struct{ ID string } }
+	d.API.Call(http.MethodGet, "/orgs/"+d.Org+"/contacts", nil, &contacts)
+	d.Await("the e-mail counts as delivered", func() bool {
+		var deliveries struct{ Items []struct{ State string } }
+		d.API.Call(http.MethodGet, "/orgs/"+d.Org+"/contacts/"+contacts.Items[0].ID+"/deliveries", nil, &deliveries)
+		for _, delivery := range deliveries.Items {
+			if delivery.State == "waiting" {
+				return false
+			}
+		}
+		return len(deliveries.Items) > 0
+	})
 	d.Server.Kill()
 	d.Start()
 	listen()
@@ -172,9 +185,6 @@ func TestAlarmRingsOnce(t *testing.T) {
 	d.Send(`{"celsius":20}`)
 	hears("cleared")
 	followUp := mail.Next(t, "ann@example.com", 1)
-	if !strings.Contains(followUp.Subject, "cleared") { // the crash may have made the first one go out again
-		followUp = mail.Next(t, "ann@example.com", 2)
-	}
 	if followUp.Subject != "KeepMQ alarm cleared: Too warm on sensor:sensor-1, celsius 20" || !strings.Contains(followUp.Text, "/alarms/"+id) {
 		t.Errorf("e-mail %q: %s", followUp.Subject, followUp.Text)
 	}
