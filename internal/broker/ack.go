@@ -50,6 +50,7 @@ type reply struct {
 	msg   string
 	ready bool
 	paced bool        // the message; see paceDetector
+	nagle bool        // the client's next message may be waiting for TCP to acknowledge this one
 	done  func(error) // finish, made once
 }
 
@@ -114,7 +115,7 @@ func (c *conn) expectLocked(typ mqtt.Type, id uint16, size int) *reply {
 		r.done = r.finish
 	}
 	r.c, r.typ, r.id, r.size, r.code, r.msg, r.ready = c, typ, id, size, mqtt.Success, "", false
-	r.topic, r.paced = "", false
+	r.topic, r.paced, r.nagle = "", false, false
 	q := &c.replies
 	q.calls++
 	q.bytes += size

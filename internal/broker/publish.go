@@ -98,10 +98,14 @@ func (c *conn) publish(h mqtt.Header, body []byte) error {
 	if p.QoS < 2 || !c.persistent {
 		id = 0
 	}
+	nagle := r.nagle // r is reused once it is done
 	c.takeTurn()
 	// Commit point: r.done(nil) means that the message survives a crash.
 	c.hand(id, r.done, handed)
 	c.turn.Unlock()
+	if nagle {
+		c.releaseNagle()
+	}
 	return nil
 }
 
@@ -261,10 +265,20 @@ func (c *conn) accept(p *mqtt.Publish) (r *reply, again bool, err error) {
 	full := q.quota >= c.quota || q.bytes > 2*int(c.maxPacket) // then our own limits hold the client up
 	newlyRead := c.now() != q.pace.last
 	r.paced = q.pace.next(c.now()) && !full
-	if r.paced && newlyRead && q.pace.mayFollow() && c.peer.wire != nil {
-		c.peer.wire.QuickAck() // or Nagle's algorithm in the client would hold its next message back
-	}
+	r.nagle = r.paced && newlyRead && q.pace.mayFollow()
 	return r, false, nil
+}
+
+// releaseNagle has TCP acknowledge what was read, unless the answers are on their way and take that along.
+// Otherwise Nagle's algorithm in the client would hold its next message back.
+func (c *conn) releaseNagle() {
+	q := &c.replies
+	q.mu.Lock()
+	unanswered := len(q.queue) > 0
+	q.mu.Unlock()
+	if unanswered && c.peer.wire != nil {
+		c.peer.wire.QuickAck()
+	}
 }
 
 // message turns a PUBLISH that is allowed into a message of the organisation, in
