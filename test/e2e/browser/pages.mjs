@@ -86,6 +86,14 @@ async function check(page, name, status) {
   [...page.complaints, ...(await page.evaluate(() => window.violations))].forEach(note);
 }
 
+// arrive opens an address and returns the status. If that page leads on by itself, it is the status of the next one.
+async function arrive(page, url) {
+  const response = await page.goto(url);
+  if (!response.headers().refresh) return response.status();
+  await page.waitForURL((now) => now.href !== response.url());
+  return (await page.goto(page.url())).status();
+}
+
 // walk looks at one page of each kind that can be reached from some, and is there for
 // who asks. It returns the kinds that were asked for.
 async function walk(page, from) {
@@ -99,7 +107,7 @@ async function walk(page, from) {
     step(`the page ${kind(url)}`);
     page.complaints.length = 0;
     await page.setViewportSize({ width: widths[0], height: 900 });
-    const status = (await page.goto(url)).status();
+    const status = await arrive(page, url);
     const name = kind(page.url()); // it may lead elsewhere
     if (status === 401 || seen.has(name)) continue;
     seen.add(name);
