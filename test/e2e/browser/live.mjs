@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { call, event, params, report } from "../clients/lib.mjs";
-import { browser, context, live, mqtt, open, signIn, shot } from "./browser.mjs";
+import { add, browser, context, live, mqtt, open, signIn, shot } from "./browser.mjs";
 import { exploreTopics } from "./topics.mjs";
 
 const axe = readFileSync(createRequire(new URL("../clients/", import.meta.url)).resolve("axe-core/axe.min.js"), "utf8");
@@ -82,6 +82,7 @@ const since = page.locator("td time").first();
 const local = new Date(Date.parse(await since.getAttribute("datetime")) + 345 * 60_000).toISOString().slice(0, 19).replace("T", " ");
 report("zone", [await since.textContent() === local, /^Times are in Asia\/Kath?mandu/.test(await page.locator("#zone").textContent())]);
 await page.goto(new URL(`/incidents?org=${params.org}`, params.console).href);
+await add(page, "Investigate a credential");
 await page.locator("[name=credential]").fill(d.id);
 await page.getByLabel("Exposed since").fill("2020-01-02T03:04");
 await page.getByLabel("Title").fill("Lost");
