@@ -2,6 +2,7 @@ package model
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"slices"
 	"testing/synctest"
@@ -15,12 +16,26 @@ import (
 func (w *world) settle() {
 	for range 10_000 {
 		synctest.Wait()
-		if !w.absorb() {
+		if !w.absorb() && !w.commitPaced() {
 			w.complete()
 			return
 		}
 	}
 	w.failf("the clients and the server do not come to rest")
+}
+
+// commitPaced has the engine commit, and reports whether anything came then. A paced message, and the will
+// that follows it, wait for the next commit or for a timer, and no time passes within a step.
+func (w *world) commitPaced() bool {
+	if w.engine == nil {
+		return false
+	}
+	const unknownSender = 1 // removing it is a write that changes nothing
+	if err := w.engine.Store.RemoveSender(context.Background(), unknownSender); err != nil {
+		w.failf("commit: %v", err)
+	}
+	synctest.Wait()
+	return w.absorb()
 }
 
 // absorb takes in what came. It reports whether there was anything.
