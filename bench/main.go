@@ -101,7 +101,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	f.IntVar(&b.subscriptions, "subscriptions", 1_000_000, "most subscriptions of the row of growth")
 	f.IntVar(&b.retained, "retained", 100_000, "retained messages of the row retained")
 	f.IntVar(&b.sessions, "sessions", 10_000, "sessions of the row restart, each with fifty stored messages")
-	f.StringVar(&b.profile, "profile", "", "folder for what /proc says of each broker over time, and the generator's own profile; the rows ordinary and habit then print their servers' pids and folders")
+	f.StringVar(&b.profile, "profile", "", "folder for what /proc says of each broker over time, and the generator's own profile; "+
+		"the rows ordinary and habit then print their servers' pids and folders")
 	f.StringVar(&b.out, "out", "bench/out", "folder for the results as JSON")
 	b.fleets = []int{1_000_000, 100_000}
 	f.Func("fleets", "comma-separated numbers of devices of the row million (default 1000000,100000)", b.setFleets)

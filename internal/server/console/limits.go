@@ -96,7 +96,8 @@ func limitForm(r *http.Request) []input {
 	return refill(r,
 		input{Name: "limit", Label: "Limit", Choices: names},
 		input{Name: "value", Label: "Value", Optional: true, Hint: "Write numbers without separators, and sizes in bytes. Leave this empty to restore the default."},
-		input{Name: "type", Label: "Device type", Optional: true, Hint: "Enter a type to lower the limit only for its devices. Only a server administrator can change most limits of the whole organisation."},
+		input{Name: "type", Label: "Device type", Optional: true,
+			Hint: "Enter a type to lower the limit only for its devices. Only a server administrator can change most limits of the whole organisation."},
 	)
 }
 

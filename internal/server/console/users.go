@@ -130,7 +130,8 @@ func (p *userPage) typed(u records.User, rules string) {
 	}
 	p.Typed = []input{{Name: "rules", Label: "Rules", Called: "line,rule", Value: rules,
 		Type: "area", Hint: rulesHint, Max: 8000, Optional: true}}
-	p.IDs = input{Name: "clients", Label: "Client identifiers", Value: strings.Join(u.Clients, "\n"), Type: "area", Hint: "Write one on each line. No other user can use them. In rules, %c stands for these identifiers.", Max: 8000, Optional: true}
+	p.IDs = input{Name: "clients", Label: "Client identifiers", Value: strings.Join(u.Clients, "\n"), Type: "area", Max: 8000, Optional: true,
+		Hint: "Write one on each line. No other user can use them. In rules, %c stands for these identifiers."}
 }
 
 func (s *server) newUser(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
