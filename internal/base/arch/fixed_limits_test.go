@@ -91,7 +91,7 @@ var fixedLimits = map[string]string{
 	"Reach and incident reports":               "incident/exposure: maxDetailed maxListed maxTimeline",
 	"Lists, such as":                           "iam: MaxLimit",
 	"Exports of readings":                      "telemetry/history: parquetGroupRows",
-	"Packet traces":                            "server/packettrace: MaxEvents maxBytes maxPerOrg",
+	"Packet traces":                            "operations/packettrace: MaxEvents maxBytes maxPerOrg",
 	"A PromQL request":                         "telemetry/history/prom: maxRegexParts wideClassParts",
 	"A JSONata expression":                     "device/jsonata: maxPatterns",
 	"Event schemas":                            "mqtt/eventschema: MaxTypes MaxText maxNames",

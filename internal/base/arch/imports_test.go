@@ -39,7 +39,7 @@ var withoutLibraries = strings.Fields(`
 	integration/compat/cloudmqtt integration/compat/watson integration/connevents integration/forwarding
 	integration/home integration/mosquitto integration/quickstart mqtt mqtt/auth mqtt/auth/authtest mqtt/client
 	mqtt/quota mqtt/quota/fairqueue mqtt/refusal mqtt/topic notify/webhook pki/ca pki/ca/catest pki/ca/ocsp
-	pki/ca/token/tokentest pki/caremote server/packettrace server/queueadmin server/usage storage/corruption
+	pki/ca/token/tokentest pki/caremote operations/packettrace operations/queueadmin operations/usage storage/corruption
 	storage/engine storage/engine/consumer storage/engine/enginetest storage/store storage/store/migrations storage/store/storetest
 `)
 

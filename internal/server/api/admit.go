@@ -21,8 +21,8 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/decoder"
-	"github.com/keepmq/keepmq/internal/server/orgconfig"
-	"github.com/keepmq/keepmq/internal/server/transfer"
+	"github.com/keepmq/keepmq/internal/operations/orgconfig"
+	"github.com/keepmq/keepmq/internal/operations/transfer"
 )
 
 // A largeBody is a route whose requests may have more than maxBody bytes.

@@ -14,7 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/server/transfer"
+	"github.com/keepmq/keepmq/internal/operations/transfer"
 )
 
 type actorKey struct{}

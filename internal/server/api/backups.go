@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/server/backup"
-	"github.com/keepmq/keepmq/internal/server/backup/archive"
-	"github.com/keepmq/keepmq/internal/server/backup/place"
+	"github.com/keepmq/keepmq/internal/operations/backup"
+	"github.com/keepmq/keepmq/internal/operations/backup/archive"
+	"github.com/keepmq/keepmq/internal/operations/backup/place"
 )
 
 // backupRoutes are for the server's administrators.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/server/brokeradmin"
-	"github.com/keepmq/keepmq/internal/server/queueadmin"
+	"github.com/keepmq/keepmq/internal/operations/brokeradmin"
+	"github.com/keepmq/keepmq/internal/operations/queueadmin"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 

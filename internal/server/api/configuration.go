@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/server/orgconfig"
+	"github.com/keepmq/keepmq/internal/operations/orgconfig"
 )
 
 func (s *server) configurationRoutes(r router) {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
-	"github.com/keepmq/keepmq/internal/server/erasure"
+	"github.com/keepmq/keepmq/internal/operations/erasure"
 )
 
 func (s *server) deviceErasureRoutes(r router) {

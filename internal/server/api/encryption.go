@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/server/keys"
+	"github.com/keepmq/keepmq/internal/operations/keys"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
-	"github.com/keepmq/keepmq/internal/server/handover"
+	"github.com/keepmq/keepmq/internal/operations/handover"
 )
 
 func (s *server) handoverRoutes(r router) {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/server/usage"
+	"github.com/keepmq/keepmq/internal/operations/usage"
 )
 
 func (s *server) historyRoutes(r router) {

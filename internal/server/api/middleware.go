@@ -13,7 +13,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/inflight"
-	"github.com/keepmq/keepmq/internal/server/transfer"
+	"github.com/keepmq/keepmq/internal/operations/transfer"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 

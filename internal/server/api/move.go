@@ -8,7 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/server/transfer"
+	"github.com/keepmq/keepmq/internal/operations/transfer"
 )
 
 // moveRoutes move an organisation to another server. An import also uses the ordinary routes.

@@ -8,7 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/orgs"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/server/partitioning"
+	"github.com/keepmq/keepmq/internal/operations/partitioning"
 )
 
 func (s *server) orgRoutes(r router) {

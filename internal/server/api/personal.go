@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
-	"github.com/keepmq/keepmq/internal/server/personal"
+	"github.com/keepmq/keepmq/internal/operations/personal"
 )
 
 func (s *server) personalRoutes(r router) {

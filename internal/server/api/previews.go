@@ -6,7 +6,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/networks"
 	"github.com/keepmq/keepmq/internal/iam/records"
-	"github.com/keepmq/keepmq/internal/server/brokeradmin"
+	"github.com/keepmq/keepmq/internal/operations/brokeradmin"
 )
 
 // ProposedRules are shared topic rules that are not in force.

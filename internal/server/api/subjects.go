@@ -3,7 +3,7 @@ package api
 import (
 	"strings"
 
-	"github.com/keepmq/keepmq/internal/server/catalog"
+	"github.com/keepmq/keepmq/internal/operations/catalog"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 

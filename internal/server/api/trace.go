@@ -14,7 +14,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/server/packettrace"
+	"github.com/keepmq/keepmq/internal/operations/packettrace"
 )
 
 func (s *server) traceRoutes(r router) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/sleep"
-	"github.com/keepmq/keepmq/internal/server/orgconfig"
+	"github.com/keepmq/keepmq/internal/operations/orgconfig"
 )
 
 func applyCommand(e *env) *cobra.Command {

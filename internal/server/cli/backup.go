@@ -16,7 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/base/textfile"
-	"github.com/keepmq/keepmq/internal/server/backup/archive"
+	"github.com/keepmq/keepmq/internal/operations/backup/archive"
 )
 
 const backupKeyFile = "key.txt"

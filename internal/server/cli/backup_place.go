@@ -19,9 +19,9 @@ import (
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/textfile"
-	"github.com/keepmq/keepmq/internal/server/backup"
-	"github.com/keepmq/keepmq/internal/server/backup/archive"
-	"github.com/keepmq/keepmq/internal/server/backup/place"
+	"github.com/keepmq/keepmq/internal/operations/backup"
+	"github.com/keepmq/keepmq/internal/operations/backup/archive"
+	"github.com/keepmq/keepmq/internal/operations/backup/place"
 	"github.com/keepmq/keepmq/internal/server/node"
 )
 

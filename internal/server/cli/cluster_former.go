@@ -13,9 +13,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster"
+	"github.com/keepmq/keepmq/internal/operations/standby"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/server/node"
-	"github.com/keepmq/keepmq/internal/server/standby"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 )
 

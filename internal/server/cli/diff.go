@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
-	"github.com/keepmq/keepmq/internal/server/orgconfig"
+	"github.com/keepmq/keepmq/internal/operations/orgconfig"
 )
 
 // errDifferent makes keepmq diff end with exitDifferent, and is not printed.

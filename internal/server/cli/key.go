@@ -11,9 +11,9 @@ import (
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/operations/keys"
 	"github.com/keepmq/keepmq/internal/server/api"
 	"github.com/keepmq/keepmq/internal/server/config"
-	"github.com/keepmq/keepmq/internal/server/keys"
 	"github.com/keepmq/keepmq/internal/server/node"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 )

@@ -18,7 +18,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/privatefile"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/server/transfer"
+	"github.com/keepmq/keepmq/internal/operations/transfer"
 )
 
 func orgExport(e *env) *cobra.Command {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/server/backup"
-	"github.com/keepmq/keepmq/internal/server/backup/archive"
+	"github.com/keepmq/keepmq/internal/operations/backup"
+	"github.com/keepmq/keepmq/internal/operations/backup/archive"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/server/node"
 )

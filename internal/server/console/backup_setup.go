@@ -12,8 +12,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/server/backup/archive"
-	"github.com/keepmq/keepmq/internal/server/backup/place"
+	"github.com/keepmq/keepmq/internal/operations/backup/archive"
+	"github.com/keepmq/keepmq/internal/operations/backup/place"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/server/backup"
+	"github.com/keepmq/keepmq/internal/operations/backup"
 )
 
 // A backupsPage shows the last backup and the last drill of each place.

@@ -10,8 +10,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
-	"github.com/keepmq/keepmq/internal/server/brokeradmin"
-	"github.com/keepmq/keepmq/internal/server/queueadmin"
+	"github.com/keepmq/keepmq/internal/operations/brokeradmin"
+	"github.com/keepmq/keepmq/internal/operations/queueadmin"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 

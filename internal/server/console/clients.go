@@ -8,8 +8,8 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
-	"github.com/keepmq/keepmq/internal/server/brokeradmin"
-	"github.com/keepmq/keepmq/internal/server/usage"
+	"github.com/keepmq/keepmq/internal/operations/brokeradmin"
+	"github.com/keepmq/keepmq/internal/operations/usage"
 )
 
 // A clientsPage lists MQTT connections and sessions.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/server/usage"
+	"github.com/keepmq/keepmq/internal/operations/usage"
 )
 
 // The present part of a span is neither a fall to nothing nor a peak.

@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/server/orgconfig"
+	"github.com/keepmq/keepmq/internal/operations/orgconfig"
 )
 
 // A fileLookup returns the configuration file that an item comes from, or "". A setting has no name.

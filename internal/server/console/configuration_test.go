@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/server/orgconfig"
+	"github.com/keepmq/keepmq/internal/operations/orgconfig"
 )
 
 const configurationFile = `

@@ -8,7 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/server/erasure"
+	"github.com/keepmq/keepmq/internal/operations/erasure"
 )
 
 const erasureWarning = "Backups and the audit log stay. This cannot be undone."

@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
-	"github.com/keepmq/keepmq/internal/server/handover"
+	"github.com/keepmq/keepmq/internal/operations/handover"
 )
 
 // A handoverPage has the form that gives a device to another customer, and the device's earlier hand-overs.

@@ -15,7 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
-	"github.com/keepmq/keepmq/internal/server/usage"
+	"github.com/keepmq/keepmq/internal/operations/usage"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/server/partitioning"
+	"github.com/keepmq/keepmq/internal/operations/partitioning"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 

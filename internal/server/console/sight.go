@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/keepmq/keepmq/internal/base/safetext"
-	"github.com/keepmq/keepmq/internal/server/packettrace"
+	"github.com/keepmq/keepmq/internal/operations/packettrace"
 )
 
 // A sight is an event of a trace made fit to be shown: nothing in it but text.

@@ -8,8 +8,8 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/operations/usage"
 	"github.com/keepmq/keepmq/internal/ota/rollout"
-	"github.com/keepmq/keepmq/internal/server/usage"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/server/packettrace"
+	"github.com/keepmq/keepmq/internal/operations/packettrace"
 )
 
 // maxSights is how many events a page is sent with; the script adds to them.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/server/packettrace"
+	"github.com/keepmq/keepmq/internal/operations/packettrace"
 )
 
 // Somebody starts a trace with a form and reads it; what clients say stays text.

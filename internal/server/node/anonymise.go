@@ -11,9 +11,9 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/server/backup"
+	"github.com/keepmq/keepmq/internal/operations/backup"
+	"github.com/keepmq/keepmq/internal/operations/transfer"
 	"github.com/keepmq/keepmq/internal/server/config"
-	"github.com/keepmq/keepmq/internal/server/transfer"
 )
 
 // developmentOrg names the organisation that a copy starts with, like any new server.

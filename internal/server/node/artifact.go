@@ -6,8 +6,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/textfile"
+	"github.com/keepmq/keepmq/internal/operations/backup/place"
 	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
-	"github.com/keepmq/keepmq/internal/server/backup/place"
 )
 
 const artifactsFolder = "artifacts"

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/operations/backup"
 	"github.com/keepmq/keepmq/internal/pki/ca"
-	"github.com/keepmq/keepmq/internal/server/backup"
 )
 
 // notCopied is what a backup takes from a snapshot, or a restored server makes for itself.

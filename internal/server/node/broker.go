@@ -14,9 +14,9 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/connevents"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
-	"github.com/keepmq/keepmq/internal/server/brokeradmin"
+	"github.com/keepmq/keepmq/internal/operations/brokeradmin"
+	"github.com/keepmq/keepmq/internal/operations/packettrace"
 	"github.com/keepmq/keepmq/internal/server/config"
-	"github.com/keepmq/keepmq/internal/server/packettrace"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 

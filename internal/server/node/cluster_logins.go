@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/replicalogin"
 	"github.com/keepmq/keepmq/internal/integration/quickstart"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/server/backup"
+	"github.com/keepmq/keepmq/internal/operations/backup"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/broker/brokerlink"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
-	"github.com/keepmq/keepmq/internal/server/packettrace"
+	"github.com/keepmq/keepmq/internal/operations/packettrace"
 )
 
 // linkedDrainTime is how long a control with linked fronts waits for requests when it stops. No client is

@@ -8,7 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
-	"github.com/keepmq/keepmq/internal/server/packettrace"
+	"github.com/keepmq/keepmq/internal/operations/packettrace"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 

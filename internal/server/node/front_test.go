@@ -20,8 +20,8 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
+	"github.com/keepmq/keepmq/internal/operations/packettrace"
 	"github.com/keepmq/keepmq/internal/server/config"
-	"github.com/keepmq/keepmq/internal/server/packettrace"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 

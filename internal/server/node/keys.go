@@ -10,10 +10,10 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/operations/keys"
+	"github.com/keepmq/keepmq/internal/operations/keys/keyservice"
 	"github.com/keepmq/keepmq/internal/pki/ca/token"
 	"github.com/keepmq/keepmq/internal/server/config"
-	"github.com/keepmq/keepmq/internal/server/keys"
-	"github.com/keepmq/keepmq/internal/server/keys/keyservice"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 )
 

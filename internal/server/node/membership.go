@@ -6,8 +6,8 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/iam/rightslog"
-	"github.com/keepmq/keepmq/internal/server/keys"
-	"github.com/keepmq/keepmq/internal/server/partitioning"
+	"github.com/keepmq/keepmq/internal/operations/keys"
+	"github.com/keepmq/keepmq/internal/operations/partitioning"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/durable"
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/server/backup"
+	"github.com/keepmq/keepmq/internal/operations/backup"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/server/selfcheck"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"

@@ -16,7 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine"
 	"github.com/keepmq/keepmq/internal/cluster/rolelink"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
-	backupremote "github.com/keepmq/keepmq/internal/server/backup/remote"
+	backupremote "github.com/keepmq/keepmq/internal/operations/backup/remote"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/server/selfcheck"
 	"github.com/keepmq/keepmq/internal/storage/corruption"

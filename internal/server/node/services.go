@@ -8,7 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/device/downlink"
 	"github.com/keepmq/keepmq/internal/incident/accesslog"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/server/brokeradmin"
+	"github.com/keepmq/keepmq/internal/operations/brokeradmin"
 	"github.com/keepmq/keepmq/internal/server/services"
 )
 

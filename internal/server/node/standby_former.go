@@ -14,8 +14,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/system"
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/cluster/replica"
+	"github.com/keepmq/keepmq/internal/operations/standby"
 	"github.com/keepmq/keepmq/internal/server/config"
-	"github.com/keepmq/keepmq/internal/server/standby"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )

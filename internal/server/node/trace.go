@@ -2,7 +2,7 @@ package node
 
 import (
 	"github.com/keepmq/keepmq/internal/broker"
-	"github.com/keepmq/keepmq/internal/server/packettrace"
+	"github.com/keepmq/keepmq/internal/operations/packettrace"
 )
 
 // observe has a trace see what passes the broker.

@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/notify/alert"
-	"github.com/keepmq/keepmq/internal/server/usage"
+	"github.com/keepmq/keepmq/internal/operations/usage"
 )
 
 // usage returns how much of its limits an organisation uses now or, unless typ

@@ -1,7 +1,7 @@
 // Package resource is the vocabulary in which a package declares the life cycle of what it keeps:
 // export and import, configuration files, erasure, containment and audit actions.
 //
-// Each package has its declarations in resources.go. Package server/catalog collects them, and
+// Each package has its declarations in resources.go. Package operations/catalog collects them, and
 // its tests compare them with the schema and the routes. "Nothing" is a valid answer to each
 // question, but where those tests cannot prove it, it must be written.
 package resource

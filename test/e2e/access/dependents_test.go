@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/server/catalog"
+	"github.com/keepmq/keepmq/internal/operations/catalog"
 )
 
 // A dependency makes something depend on a namesake through one reference. It returns what a warning calls that, and how to remove the namesake.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/server/catalog"
+	"github.com/keepmq/keepmq/internal/operations/catalog"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 

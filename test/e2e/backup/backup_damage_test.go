@@ -12,8 +12,8 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/keepmq/keepmq/internal/server/backup/archive"
-	"github.com/keepmq/keepmq/internal/server/backup/place"
+	"github.com/keepmq/keepmq/internal/operations/backup/archive"
+	"github.com/keepmq/keepmq/internal/operations/backup/place"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/keepmq/keepmq/internal/server/backup/archive"
+	"github.com/keepmq/keepmq/internal/operations/backup/archive"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/replica"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
-	"github.com/keepmq/keepmq/internal/server/keys/keyservice/vaulttest"
+	"github.com/keepmq/keepmq/internal/operations/keys/keyservice/vaulttest"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/storage/keyring"

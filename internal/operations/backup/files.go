@@ -1,0 +1,69 @@
+package backup
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/operations/backup/archive"
+)
+
+const filePiece = 1 << 20
+
+// readFiles returns the files below dir, each as one or more records under its name.
+// It follows links to files: the master key may be one.
+func readFiles(dir string, skip []string) archive.Records {
+	return func(add func(key, value []byte) error) error {
+		root, piece := os.DirFS(dir), make([]byte, filePiece)
+		return fs.WalkDir(root, ".", func(name string, entry fs.DirEntry, err error) error {
+			if slices.ContainsFunc(skip, func(pattern string) bool { ok, _ := path.Match(pattern, name); return ok }) {
+				if entry.IsDir() {
+					return fs.SkipDir
+				}
+				return nil
+			}
+			if err != nil {
+				return err
+			}
+			if info, err := fs.Stat(root, name); err != nil || !info.Mode().IsRegular() {
+				return err
+			}
+			f, err := root.Open(name)
+			if err != nil {
+				return err
+			}
+			defer f.Close()
+			for {
+				n, err := io.ReadFull(f, piece)
+				if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
+					return err
+				}
+				if err := add([]byte(name), piece[:n]); err != nil || n < len(piece) {
+					return err
+				}
+			}
+		})
+	}
+}
+
+func writeFiles(dir string, files archive.Records) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	return files(func(name, piece []byte) error {
+		if err := root.MkdirAll(path.Dir(string(name)), 0o700); err != nil {
+			return err
+		}
+		f, err := root.OpenFile(string(name), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+		if err != nil {
+			return err
+		}
+		_, err = f.Write(piece)
+		return errors.Join(err, f.Sync(), f.Close())
+	})
+}

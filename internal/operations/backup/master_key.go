@@ -1,0 +1,55 @@
+package backup
+
+import (
+	"context"
+	"errors"
+
+	"github.com/keepmq/keepmq/internal/operations/backup/archive"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// files returns the files of the data folder, with the master key free of its protection: a backup
+// is encrypted already, and must outlast the key service. The key is read after the snapshot was
+// taken, and only gains generations, so it opens all rows.
+func (s *Service) files() archive.Records {
+	return func(add func(key, value []byte) error) error {
+		master, err := s.Ring.Master().Export()
+		if err != nil {
+			return err
+		}
+		defer clear(master)
+		if err := add([]byte(keyring.MasterName), master); err != nil {
+			return err
+		}
+		return readFiles(s.Dir, append([]string{keyring.MasterName + "*"}, s.Skip...))(add)
+	}
+}
+
+// Protection describes the key service that the server had, or is "". A restored one has none.
+func (src *Source) Protection() string { return src.parts[archive.Installation].about.Protection }
+
+// openRing opens the keys in the state of a backup of this installation.
+func (s *Service) openRing(ctx context.Context, src *Source, state store.DB) (*keyring.Ring, error) {
+	ring, err := keyring.OpenWith(ctx, s.Ring.Master(), state)
+	if err == nil {
+		return ring, nil
+	}
+	// The server was restored from an earlier backup, and so has missed a rotation.
+	var text []byte
+	err = src.parts[archive.Installation].Stream(ctx, streamFiles)(func(name, piece []byte) error {
+		if string(name) == keyring.MasterName {
+			text = append(text, piece...)
+		}
+		return nil
+	})
+	defer clear(text)
+	if err != nil {
+		return nil, essential("its master key is lost", err)
+	}
+	master, err := keyring.ImportMaster(text)
+	if err != nil {
+		return nil, errors.New("the backup has no readable master key")
+	}
+	return keyring.OpenWith(ctx, master, state)
+}

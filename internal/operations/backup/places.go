@@ -1,0 +1,219 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/operations/backup/archive"
+	"github.com/keepmq/keepmq/internal/operations/backup/place"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+const maxPlaces = 8
+
+// Values of target.Tokens that no place shows.
+const (
+	tokenRestored = "restored" // matches none
+	tokenPromoted = "promoted" // matches any, once: the former primary may have written after the standby's last news
+)
+
+var (
+	errNoPlace = errs.E(errs.Invalid, "there is no place for backups yet; run: keepmq backup create --to PLACE")
+	errNoKey   = errs.E(errs.Invalid, "there is no backup key yet; run: keepmq backup key")
+	errCopy    = errors.New("another copy of this server wrote here last; if this one replaces it, run: keepmq backup create --take-over")
+
+	errRolledBack = errors.New("this server has gone back in time, or another copy of its data folder wrote here last; see: keepmq manual guides/snapshots")
+)
+
+// Create starts a backup to a place, which it remembers, or with nil to every known place.
+// With takeOver it writes where another copy of this server has written.
+func (s *Service) Create(ctx context.Context, a iam.Actor, to *place.Access, takeOver bool) (Job, error) {
+	status, err := s.Status(ctx, a)
+	if err == nil && (to != nil || takeOver) {
+		err = s.Registry.People.MayTakeKeys(ctx, a)
+	}
+	switch {
+	case err != nil:
+		return Job{}, err
+	case status.Recipient == "":
+		return Job{}, errNoKey
+	}
+	return s.start(func(ctx context.Context) error {
+		if to != nil {
+			if err := s.add(ctx, a, *to, takeOver); err != nil {
+				return err
+			}
+		}
+		return s.each(ctx, func(set *settings, t *target) error {
+			if to != nil && t.Address != to.Address {
+				return nil
+			}
+			return s.visit(ctx, t, takeOver, func(in archive.Archive) error { return s.backUp(ctx, a, set, t, in) })
+		})
+	})
+}
+
+// Verify starts to check every backup in every place against its checksums.
+func (s *Service) Verify(a iam.Actor) (Job, error) {
+	if err := a.MayAdminister(); err != nil {
+		return Job{}, err
+	}
+	return s.start(func(ctx context.Context) error {
+		return s.each(ctx, func(_ *settings, t *target) error {
+			return s.enter(ctx, t, false, func(in archive.Archive) error { return s.verify(ctx, t, in) })
+		})
+	})
+}
+
+// each calls do for every place, also after one has failed.
+func (s *Service) each(ctx context.Context, do func(*settings, *target) error) error {
+	set, err := s.settings(ctx)
+	if err != nil {
+		return err
+	}
+	if len(set.Targets) == 0 {
+		return errNoPlace
+	}
+	for _, t := range set.Targets {
+		err = errors.Join(err, errs.While(t.Address, do(set, t)))
+	}
+	return err
+}
+
+// add remembers a place, or its new credentials, if it can be used.
+func (s *Service) add(ctx context.Context, a iam.Actor, to place.Access, takeOver bool) error {
+	dir, _ := filepath.EvalSymlinks(to.Address)
+	if data, err := filepath.EvalSymlinks(s.Dir); err == nil && strings.HasPrefix(dir+"/", data+"/") {
+		return errors.New("the place is inside the data folder; choose another disk")
+	}
+	p, err := s.OpenPlace(ctx, to)
+	if err != nil {
+		return errors.Join(err, s.revokeHostKeys(ctx, a, to))
+	}
+	defer p.Close()
+	if _, err := s.owner(ctx, archive.Archive{Place: p}, takeOver); err != nil {
+		return errs.While(to.Address, err)
+	}
+	return s.change(ctx, func(tx *store.Tx, set *settings) error {
+		t, _ := set.find(to.Address)
+		if t == nil {
+			t = &target{Place: Place{Address: to.Address, Added: time.Now()}}
+			set.Targets = append(set.Targets, t)
+		}
+		t.Access = to
+		if len(set.Targets) > maxPlaces {
+			return fmt.Errorf("a server has at most %d places; drop one with keepmq backup forget", maxPlaces)
+		}
+		return a.Record(ctx, tx, "", "backup.place", to.Address, nil)
+	})
+}
+
+// revokeHostKeys makes a known place refuse the host keys that to revokes, also if to
+// cannot replace its credentials.
+func (s *Service) revokeHostKeys(ctx context.Context, a iam.Actor, to place.Access) error {
+	if len(to.RevokedKeys) == 0 {
+		return nil
+	}
+	return s.change(ctx, func(tx *store.Tx, set *settings) error {
+		t, _ := set.find(to.Address)
+		if t == nil {
+			return nil
+		}
+		revoked := slices.Concat(t.Access.RevokedKeys, to.RevokedKeys)
+		slices.Sort(revoked)
+		t.Access.RevokedKeys = slices.Compact(revoked)
+		return a.Record(ctx, tx, "", "backup.place", to.Address, map[string]any{"revoked_host_keys": len(t.Access.RevokedKeys)})
+	})
+}
+
+// owner returns the token in a place, unless that belongs to another installation.
+func (s *Service) owner(ctx context.Context, in archive.Archive, takeOver bool) (string, error) {
+	o, err := in.Owner(ctx)
+	switch {
+	case errors.Is(err, archive.ErrDamaged) && takeOver:
+		return "", nil
+	case errors.Is(err, archive.ErrDamaged):
+		return "", fmt.Errorf("the file %w; if no other server writes here, run: keepmq backup create --take-over", err)
+	case err == nil && o.Installation != "" && o.Installation != s.installation():
+		return "", errors.New("another server keeps its backups here; give each server a folder of its own")
+	}
+	return o.Token, err
+}
+
+// claim replaces the token in a place. Of two copies of a server, only one knows the new token.
+func (s *Service) claim(ctx context.Context, t *target, in archive.Archive, takeOver bool) error {
+	found, err := s.owner(ctx, in, takeOver)
+	switch {
+	case err != nil:
+		return err
+	case takeOver:
+		t.Backups = nil // it may be another disk, so none of them counts as missing
+	case slices.Contains(t.Tokens, found), found == "" && t.Tokens == nil:
+	case found != "" && slices.Contains(t.Tokens, tokenPromoted):
+		t.Backups = nil // it may have deleted old ones too
+	case found == "":
+		return errors.New("the earlier backups are missing, or their file \"owner\" is; mount the disk, or go on with what is there: keepmq backup create --take-over")
+	case t.Tokens == nil:
+		return errors.New("this server or another copy of it has used this place before; if no other still writes here, run: keepmq backup create --take-over")
+	case t.hasForgotten(found):
+		s.remind(ctx, t.Address, rollbackFound)
+		return errRolledBack
+	default:
+		return errCopy
+	}
+	expect := func(tokens ...string) error {
+		t.Tokens = tokens
+		return s.note(ctx, system(), t.Address, "", nil, func(stored *target) {
+			stored.Tokens = tokens
+			if takeOver { // it may be an older disk
+				stored.Shredded = nil
+			}
+		})
+	}
+	next := t.nextToken(found)
+	if err := expect(found, next); err != nil { // a crash can leave either
+		return err
+	}
+	if err := in.SetOwner(ctx, archive.Owner{Installation: s.installation(), Token: next}); err != nil {
+		return err
+	}
+	return expect(next)
+}
+
+// visit is enter for a backup, whose outcome it stores.
+func (s *Service) visit(ctx context.Context, t *target, takeOver bool, do func(archive.Archive) error) error {
+	err := s.enter(ctx, t, takeOver, do)
+	if failure := text(err); failure != t.Error && ctx.Err() == nil {
+		err = errors.Join(err, s.note(ctx, system(), t.Address, "", nil, func(t *target) { t.Error = failure }))
+	}
+	return err
+}
+
+// enter claims a place, deletes what is pending there, and runs do.
+func (s *Service) enter(ctx context.Context, t *target, takeOver bool, do func(archive.Archive) error) error {
+	defer func() {
+		if len(t.Pending) > 0 {
+			s.remind(ctx, t.Address, shredFailed)
+		}
+	}()
+	p, err := s.OpenPlace(ctx, t.Access)
+	if err != nil {
+		return err
+	}
+	defer p.Close()
+	if s.onDataDisk(t.Address) {
+		p = dataDiskPlace{p, s.Dir}
+	}
+	in := archive.Archive{Place: p}
+	if err := s.claim(ctx, t, in, takeOver); err != nil {
+		return err
+	}
+	return errors.Join(s.shred(ctx, t, in), do(in))
+}

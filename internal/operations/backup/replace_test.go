@@ -1,0 +1,130 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/operations/backup/archive"
+	"github.com/keepmq/keepmq/internal/operations/backup/place"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A hookedDB calls before ahead of each update, which fails if that does.
+type hookedDB struct {
+	store.DB
+	before func() error
+}
+
+func (db hookedDB) Update(ctx context.Context, fn func(*store.Tx) error) error {
+	if err := db.before(); err != nil {
+		return err
+	}
+	return db.DB.Update(ctx, fn)
+}
+
+// restoreWith restores, and calls hook ahead of each transaction with its number.
+func (in *installation) restoreWith(r OrgRestore, hook func(n int) error) error {
+	db, n := in.DB, 0
+	defer func() { in.DB = db }()
+	in.DB = hookedDB{db, func() error {
+		n++
+		return hook(n)
+	}}
+	return in.finish(in.RestoreOrg(in.t.Context(), in.admin, r))
+}
+
+func noHook(int) error { return nil }
+
+// largePlant returns an organisation that takes several batches, and had the pumps a, b and c at its backup.
+func largePlant(t *testing.T) (*installation, auth.OrgID, OrgRestore) {
+	in := newInstallation(t)
+	in.batch = 2
+	plant := in.newOrg("Plant")
+	for i, id := range []string{"a", "b", "c"} {
+		in.addPump(plant, id, int64(i))
+	}
+	in.backUp()
+	in.addPump(plant, "d", 1000)
+	return in, plant, in.restoreOf(plant)
+}
+
+func (in *installation) expectDisabled(org auth.OrgID, want bool) {
+	in.t.Helper()
+	o, err := in.Registry.Orgs.Org(in.t.Context(), in.admin, org)
+	noError(in.t, err)
+	if o.Disabled != want {
+		in.t.Errorf("disabled is %v, want %v", o.Disabled, want)
+	}
+}
+
+func (in *installation) expectClosed(org auth.OrgID) {
+	in.t.Helper()
+	in.expectDisabled(org, true)
+	_, _, err := in.Registry.Devices.Devices(in.t.Context(), in.admin, org, devices.DeviceFilter{}, iam.Page{Limit: 10})
+	expectError(in.t, err, "being restored")
+	expectError(in.t, in.Registry.Orgs.SetOrgDisabled(in.t.Context(), in.admin, org, false), "being restored")
+}
+
+func TestRestoreInBatchesClosesOnlyItsOrganisation(t *testing.T) {
+	in, plant, restore := largePlant(t)
+	other := in.newOrg("Other")
+	noError(t, in.restoreWith(restore, func(n int) error {
+		if n > 1 {
+			in.expectClosed(plant)
+		}
+		if n == 2 || n == 9 {
+			in.addPump(other, strconv.Itoa(n), int64(n))
+		}
+		return nil
+	}))
+	in.expectPumps(plant, "a", "b", "c")
+	in.expectDisabled(plant, false)
+	in.expectPumps(other, "2", "9")
+
+	noError(t, in.Registry.Orgs.SetOrgDisabled(t.Context(), in.admin, plant, true))
+	noError(t, in.restoreWith(restore, noHook))
+	in.expectDisabled(plant, true)
+}
+
+func TestInterruptedRestoreIsCompletedByAnother(t *testing.T) {
+	in, plant, restore := largePlant(t)
+	for _, last := range []int{3, 8} { // while it empties the tables, and while it fills them
+		err := in.restoreWith(restore, func(n int) error {
+			if n > last {
+				return errors.New("crash")
+			}
+			return nil
+		})
+		expectError(t, err, "restore it again")
+		in.expectClosed(plant)
+	}
+	in.backUp()
+	expectError(t, in.restoreWith(in.restoreOf(plant), noHook), "choose an earlier one")
+
+	in.batch = restoreBatch // a small backup must open the organisation too
+	noError(t, in.restoreWith(restore, noHook))
+	in.expectPumps(plant, "a", "b", "c")
+	in.expectDisabled(plant, false)
+}
+
+func TestRestoreDoesNotUndoADeletion(t *testing.T) {
+	in, plant, restore := largePlant(t)
+	err := in.restoreWith(restore, func(n int) error {
+		if n > 1 {
+			return nil
+		}
+		return in.Registry.Orgs.DeleteOrg(t.Context(), in.admin, plant)
+	})
+	expectError(t, err, "was deleted")
+
+	p, err := place.Open(t.Context(), in.place)
+	noError(t, err)
+	noError(t, archive.Archive{Place: p}.Shred(t.Context(), string(plant)))
+	noError(t, p.Close())
+	expectError(t, in.restoreWith(restore, noHook), "was deleted")
+}

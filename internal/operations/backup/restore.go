@@ -1,0 +1,174 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/operations/backup/archive"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/storage/store/dump"
+	"github.com/keepmq/keepmq/internal/storage/store/sqlite"
+)
+
+// WriteFiles restores the plain files, among them the master key, into an empty data folder.
+func (src *Source) WriteFiles(ctx context.Context, dir string) error {
+	err := writeFiles(dir, src.parts[archive.Installation].Stream(ctx, streamFiles))
+	return essential("the master key may be lost, and nothing can be read without it", err)
+}
+
+// essential says why damage that a restore cannot work around stops it.
+func essential(reason string, err error) error {
+	if archive.IsLost(err) {
+		return fmt.Errorf("this backup cannot be restored: %s: %w", reason, err)
+	}
+	return err
+}
+
+// unsafeInPart is why the SQL state of a part is restored whole or not at all.
+const unsafeInPart = "records are damaged, and restoring some of them could undo a revocation or lose a key"
+
+// LoadState restores the SQL state into a new SQLite file. It loads the rows into
+// the schema of their time, checks their counts, and then runs the later migrations. It leaves
+// out an organisation whose state is damaged, unless only that one was asked for.
+func (src *Source) LoadState(ctx context.Context, file string) (*sqlite.DB, error) {
+	db, err := sqlite.OpenAt(ctx, file, src.parts[archive.Installation].about.Schema)
+	if err != nil {
+		return nil, err
+	}
+	schema, err := dump.ReadSchema(ctx, db)
+	if err == nil {
+		err = src.load(ctx, db, schema)
+	}
+	if err = errors.Join(err, db.Close()); err != nil {
+		return nil, err
+	}
+	return sqlite.Open(ctx, file)
+}
+
+func (src *Source) load(ctx context.Context, db *sqlite.DB, schema dump.Schema) error {
+	if src.single {
+		return src.loadSingle(store.ForAll(ctx), db, schema)
+	}
+	for { // each round has one organisation less
+		var current auth.OrgID
+		err := db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+			for _, current = range slices.Insert(src.Orgs(), 0, archive.Installation) {
+				if err := src.parts[string(current)].Stream(ctx, streamState)(schema.Inserter(ctx, tx)); err != nil {
+					return err
+				}
+			}
+			return src.checkCounts(ctx, tx, schema)
+		})
+		switch {
+		case !archive.IsLost(err):
+			return err
+		case current == archive.Installation:
+			return essential("the server's own "+unsafeInPart, err)
+		}
+		src.leaveOut(current, "its "+unsafeInPart)
+	}
+}
+
+// loadSingle commits in batches, because one commit of gigabytes would hold up a running server on the same disk.
+func (src *Source) loadSingle(ctx context.Context, db *sqlite.DB, schema dump.Schema) error {
+	batches := dump.Batches{Size: 10 * restoreBatch, Update: db.Update}
+	if err := batches.Insert(ctx, schema, src.parts[archive.Installation].Stream(ctx, streamState)); err != nil {
+		return essential("the server's own "+unsafeInPart, err)
+	}
+	org := string(src.Orgs()[0])
+	if err := batches.Insert(ctx, schema, src.parts[org].Stream(ctx, streamState)); err != nil {
+		return essential("organisation "+org+": its "+unsafeInPart, err)
+	}
+	return db.View(ctx, func(tx *store.Tx) error { return src.checkCounts(ctx, tx, schema) })
+}
+
+func (src *Source) checkCounts(ctx context.Context, tx *store.Tx, schema dump.Schema) error {
+	found, err := schema.Count(ctx, tx)
+	if err != nil {
+		return err
+	}
+	for _, p := range src.parts {
+		for table, n := range p.about.Rows {
+			found[table] -= n
+		}
+	}
+	return balanced(found)
+}
+
+// Finish restores messages, history and artifacts into the new stores around the result of
+// LoadState, and records the restore there. dir is their data folder.
+func (src *Source) Finish(ctx context.Context, dir string, into Stores) error {
+	for _, org := range src.Orgs() {
+		if err := src.fill(ctx, org, dir, into); err != nil {
+			return err
+		}
+	}
+	if err := src.checkLosses(); err != nil {
+		return err
+	}
+	gap := newGap(src.Time)
+	return into.change(ctx, func(tx *store.Tx, set *settings) (err error) {
+		for _, t := range set.Targets {
+			t.Tokens = []string{tokenRestored} // the original may still run
+		}
+		if src.partial { // its backups must not push out the complete ones
+			set.Targets = nil
+		}
+		for _, org := range src.Deleted {
+			err = errors.Join(err, records.RetireOrg(ctx, tx, auth.OrgID(org), time.Now()))
+		}
+		for _, org := range src.Orgs() {
+			err = errors.Join(err, gap.record(ctx, tx, system(), org, src.lostOf(org)))
+		}
+		if err != nil {
+			return err
+		}
+		return src.quarantineLost(ctx, tx)
+	})
+}
+
+// fill restores what an organisation has outside the SQL state.
+func (src *Source) fill(ctx context.Context, org auth.OrgID, dir string, into Stores) error {
+	sealer, err := into.Ring.Sealer(ctx, org)
+	if err != nil {
+		return err
+	}
+	err = src.readMessages(ctx, org, dir, func(records archive.Records) error {
+		return into.Engine.Import(ctx, org, records, func() error { return nil })
+	})
+	if err != nil {
+		return err
+	}
+	err = src.readHistory(ctx, org, sealer, func(records archive.Records) error { return into.Series.Import(ctx, org, records) })
+	if err != nil {
+		return err
+	}
+	return src.restoreArtifacts(ctx, org, into.DB, sealer, into.Blobs)
+}
+
+// CopyState copies restored state into an empty database of any kind, all or nothing.
+func (src *Source) CopyState(ctx context.Context, from *sqlite.DB, to store.DB) error {
+	schema, err := dump.ReadSchema(ctx, from)
+	if err != nil {
+		return err
+	}
+	return to.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		return copyRows(ctx, schema, from, tx, slices.Insert(src.Orgs(), 0, "")...)
+	})
+}
+
+func copyRows(ctx context.Context, schema dump.Schema, from *sqlite.DB, to *store.Tx, orgs ...auth.OrgID) error {
+	return from.View(ctx, func(tx *store.Tx) error {
+		for _, org := range orgs {
+			if err := schema.Rows(ctx, tx, string(org))(schema.Inserter(ctx, to)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}

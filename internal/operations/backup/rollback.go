@@ -1,0 +1,121 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/operations/backup/archive"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// The token in a place reads SERIES.COUNT.RANDOM. Each claim counts up, and a server that does not know the series begins one.
+// So a higher count in the server's own series was written by a later state of this very server, which it has forgotten. A restored
+// copy has another series, and an old copy of the place a lower count.
+
+// rollbackCheckTime is how long a start waits for the places.
+const rollbackCheckTime = 5 * time.Second
+
+// parseToken returns no series for the token of an earlier release.
+func parseToken(token string) (series string, count uint64) {
+	parts := strings.Split(token, ".")
+	if len(parts) != 3 {
+		return "", 0
+	}
+	count, _ = strconv.ParseUint(parts[1], 10, 64) // 0 proves nothing
+	return parts[0], count
+}
+
+// nextToken returns what replaces the token that a place shows.
+func (t *target) nextToken(found string) string {
+	series, count := parseToken(found)
+	own := false
+	for _, known := range t.Tokens {
+		if knownSeries, knownCount := parseToken(known); series != "" && knownSeries == series {
+			own, count = true, max(count, knownCount)
+		}
+	}
+	if !own {
+		series, count = rand.Text(), 0
+	}
+	return fmt.Sprintf("%s.%d.%s", series, count+1, rand.Text())
+}
+
+// hasForgotten reports whether this server wrote the token that a place shows, and has gone back in time since.
+func (t *target) hasForgotten(found string) bool {
+	if slices.Contains(t.Tokens, found) || slices.Contains(t.Tokens, tokenPromoted) {
+		return false
+	}
+	series, count := parseToken(found)
+	return series != "" && slices.ContainsFunc(t.Tokens, func(known string) bool {
+		knownSeries, knownCount := parseToken(known)
+		return knownSeries == series && knownCount < count
+	})
+}
+
+// A Rollback is evidence that the server has gone back in time.
+type Rollback struct {
+	Place    string    // which has seen a later state
+	Complete time.Time // the server has everything up to then
+}
+
+// FindRollback asks all places at once, and ignores those that do not answer in time. It returns nil if none knows of a rollback.
+func (s *Service) FindRollback(ctx context.Context) (*Rollback, error) {
+	set, err := s.settings(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, rollbackCheckTime)
+	defer cancel()
+	var known []time.Time
+	witnesses := make(chan string, len(set.Targets))
+	for _, t := range set.Targets {
+		known = append(known, t.Added, t.Last())
+		go func() { witnesses <- s.rollbackWitness(ctx, t) }() // not awaited, because a dead network mount blocks for good
+	}
+	for range set.Targets {
+		select {
+		case <-ctx.Done():
+		case address := <-witnesses:
+			if address != "" {
+				return &Rollback{Place: address, Complete: slices.MaxFunc(known, time.Time.Compare)}, nil
+			}
+		}
+	}
+	return nil, nil
+}
+
+// rollbackWitness returns the address of a place if that knows of a rollback. Its next backup reports any error.
+func (s *Service) rollbackWitness(ctx context.Context, t *target) string {
+	p, err := s.OpenPlace(ctx, t.Access)
+	if err != nil {
+		return ""
+	}
+	defer p.Close()
+	found, err := s.owner(ctx, archive.Archive{Place: p}, false)
+	if err != nil || !t.hasForgotten(found) {
+		return ""
+	}
+	return t.Address
+}
+
+// RecordRollback is RecordPromotion for a server that goes on from an earlier state, as its operator has decided.
+func (s *Service) RecordRollback(ctx context.Context, complete time.Time) error {
+	ctx = store.ForAll(ctx)
+	orgs, err := store.Column[auth.OrgID](ctx, s.DB, records.AllOrgs)
+	if err != nil {
+		return err
+	}
+	gap := newGap(cmp.Or(complete, time.Now().Add(-unknownLag)))
+	if err := s.recordGap(ctx, gap, orgs, rolledBack(complete, gap.To), "org.rollback"); err != nil {
+		return err
+	}
+	return s.takeOver(ctx, gap) // commit point: FindRollback finds nothing any more
+}

@@ -1,0 +1,94 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/background"
+	"github.com/keepmq/keepmq/internal/operations/backup/archive"
+)
+
+const (
+	every       = 12 * time.Hour
+	backupLate  = 2*every + 2*time.Hour
+	drillLate   = 35 * 24 * time.Hour
+	lookEvery   = 10 * time.Second
+	retryAfter  = 15 * time.Minute
+	remindAfter = 24 * time.Hour
+
+	drillFailed = "The last drill failed."
+)
+
+// Problem says what is overdue in a place, or is "".
+func (p Place) Problem(now time.Time) string {
+	switch {
+	case now.Sub(cmp.Or(p.Last(), p.Added)) > backupLate:
+		return "There has been no backup for more than 26 hours."
+	case p.Drill.Error != "":
+		return drillFailed
+	case now.Sub(cmp.Or(p.Drill.Time, p.Added)) > drillLate:
+		return "There has been no drill for more than 35 days."
+	}
+	return ""
+}
+
+// Warnings says what else needs attention in a place.
+func (p Place) Warnings() []string {
+	var all []string
+	if len(p.Damaged) > 0 {
+		all = append(all, fmt.Sprintf("Backups that cannot be restored whole: %d of %d. Run keepmq backup verify for details.", len(p.Damaged), len(p.Backups)))
+	}
+	if p.OnDataDisk {
+		all = append(all, "This place is on the disk of the data folder, so its backups are lost with that disk. Add a place elsewhere.")
+	}
+	if p.PruneError != "" {
+		all = append(all, pruneFailed.Summary+" "+p.PruneError)
+	}
+	return all
+}
+
+// Run does jobs, scheduled backups and pending deletions until ctx ends.
+func (s *Service) Run(ctx context.Context) {
+	_ = os.RemoveAll(s.scratch()) // left by a crash; if it stays, its next use says so
+	s.reportInterrupted(ctx)
+	failed := map[string]time.Time{}
+	look := func(ctx context.Context) error {
+		err := s.each(ctx, func(set *settings, t *target) (err error) {
+			due := time.Since(t.Last()) >= every
+			if (due || len(t.Pending) > 0) && time.Since(failed[t.Address]) > retryAfter {
+				err = s.catchUp(ctx, set, t, due)
+				if err != nil || len(t.Pending) > 0 {
+					failed[t.Address] = time.Now()
+				}
+				if err == nil {
+					return nil
+				}
+			}
+			if problem := t.Problem(time.Now()); problem != "" {
+				s.remind(ctx, t.Address, overdue(problem))
+			}
+			return err
+		})
+		if errors.Is(err, errNoPlace) {
+			return nil
+		}
+		return err
+	}
+	background.Run(ctx, s.Log,
+		background.Job{Do: look, AtStart: true, Every: lookEvery, Failure: "backup failed; will retry"},
+		background.Job{Do: s.resolveAlerts, Every: lookEvery, Failure: "cannot check whether alerts about backups have ended; retrying"},
+		background.Job{Do: s.doNext, Wake: s.wake})
+}
+
+func (s *Service) catchUp(ctx context.Context, set *settings, t *target, due bool) error {
+	return s.visit(ctx, t, false, func(in archive.Archive) error {
+		if !due {
+			return nil
+		}
+		return s.backUp(ctx, system(), set, t, in)
+	})
+}

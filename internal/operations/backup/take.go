@@ -1,0 +1,163 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/operations/backup/archive"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/store/dump"
+	"github.com/keepmq/keepmq/internal/storage/store/sqlite"
+)
+
+// A backup works in short bursts, so that messages rarely wait for a core.
+const (
+	burst = 150 * time.Microsecond
+	rest  = time.Millisecond
+)
+
+// pacer returns a function that ends a burst by yielding to whatever else can run. With one core it
+// sleeps instead, because the runtime is slow to notice network input while no core is idle.
+func pacer() func() {
+	pause := runtime.Gosched
+	if runtime.GOMAXPROCS(0) == 1 {
+		pause = func() { time.Sleep(rest) }
+	}
+	began := time.Now()
+	return func() {
+		if time.Since(began) > burst {
+			pause()
+			began = time.Now()
+		}
+	}
+}
+
+// backUp checks a share of a claimed place, writes one backup there, and applies the retention.
+func (s *Service) backUp(ctx context.Context, a iam.Actor, set *settings, t *target, in archive.Archive) error {
+	if set.Recipient == "" {
+		return errNoKey
+	}
+	survey, unchecked := s.scrub(ctx, t, in)
+	w := &archive.Writer{Archive: in, Ring: s.Ring, Recipient: set.Recipient, Pace: pacer(),
+		Delegated: []string{streamMessages, streamHistory, streamArtifacts},                        // their content is already sealed
+		Copied:    []string{streamState, streamFiles, streamMessagesOutline, streamHistoryOutline}} // the others are of no use without them
+	if err := s.write(ctx, w); err != nil {
+		return err
+	}
+	if token, err := s.owner(ctx, in, false); err != nil {
+		return err
+	} else if !slices.Contains(t.Tokens, token) {
+		return errCopy
+	}
+	x, err := w.Commit(ctx)
+	if err != nil {
+		return err
+	}
+	unchecked = errors.Join(unchecked, s.reportMissing(ctx, t, in, set.Keep, x.Time))
+	// A survey reads every index, and a place that keeps all of them has ever more.
+	survey = survey || !set.Keep.Forever || len(t.Damaged) > 0
+	locked, unpruned := s.prune(ctx, t, in, set.Keep, x.Time, survey)
+	if unpruned != nil {
+		s.remind(ctx, t.Address, pruneFailed)
+	} else if locked > 0 && t.Locked == 0 {
+		s.warn(ctx, t.Address, pruneLocked)
+	}
+	times, err := in.Times(ctx)
+	if err != nil {
+		return err
+	}
+	err = s.note(ctx, a, t.Address, "backup.create", map[string]any{"time": x.Time, "bytes": x.Bytes}, func(t *target) {
+		t.setBackups(times)
+		t.Bytes, t.Written = x.Bytes, w.Written
+		t.Locked, t.PruneError = locked, text(unpruned)
+	})
+	return errors.Join(err, errs.While("the backup is complete, but old ones cannot be deleted", unpruned),
+		errs.While("the backup is complete, but old ones cannot be checked", unchecked))
+}
+
+func (s *Service) write(ctx context.Context, w *archive.Writer) (err error) {
+	if s.schema == nil {
+		if s.schema, err = s.readSchema(ctx); err != nil {
+			return err
+		}
+	}
+	defer s.Blobs.Hold()()
+	n, err := s.takeSnapshot(ctx)
+	if err != nil {
+		return err
+	}
+	defer n.close()
+	w.Time = n.time
+	chunks := chunkCaches{}
+	for _, part := range slices.Sorted(maps.Keys(n.state)) {
+		if part == archive.Installation {
+			continue
+		}
+		if err := s.writeOrg(ctx, w, n, auth.OrgID(part), chunks); err != nil {
+			return err
+		}
+	}
+	s.chunks = chunks
+	if err := n.wait(); err != nil {
+		return err
+	}
+	return s.writeInstallation(ctx, w, n)
+}
+
+// writeInstallation writes the last part, which has the digests of the others.
+func (s *Service) writeInstallation(ctx context.Context, w *archive.Writer, n *snapshot) error {
+	a := n.about[archive.Installation]
+	a.Digests = w.Digests()
+	if p := s.Ring.Master().Protection(); p.Kind != keyring.File {
+		a.Protection = p.String()
+	}
+	streams := map[string]archive.Records{streamState: n.rows(archive.Installation), streamFiles: s.files()}
+	return w.WritePart(ctx, archive.Installation, a, streams)
+}
+
+// balanced fails unless two counts of rows cancel out in every table.
+func balanced(difference map[string]int64) error {
+	for table, n := range difference {
+		if n != 0 {
+			return fmt.Errorf("the copy of table %s is off by %d rows", table, n)
+		}
+	}
+	return nil
+}
+
+// readSchema describes the tables. PostgreSQL has those of a new SQLite database.
+func (s *Service) readSchema(ctx context.Context) (schema dump.Schema, err error) {
+	if db, ok := s.DB.(*sqlite.DB); ok {
+		schema, err = dump.ReadSchema(ctx, db)
+		return schema.ForSQLite(), err
+	}
+	err = s.withScratch(func(file string) error {
+		db, err := sqlite.Open(ctx, file)
+		if err != nil {
+			return err
+		}
+		schema, err = dump.ReadSchema(ctx, db)
+		return errors.Join(err, db.Close())
+	})
+	return schema, err
+}
+
+func (s *Service) scratch() string { return filepath.Join(s.Dir, "scratch.new") }
+
+// withScratch gives use the name for a temporary database.
+func (s *Service) withScratch(use func(file string) error) error {
+	if err := os.Mkdir(s.scratch(), 0o700); err != nil {
+		return err
+	}
+	return errors.Join(use(filepath.Join(s.scratch(), "state.db")), os.RemoveAll(s.scratch()))
+}

@@ -1,0 +1,136 @@
+// Package handover gives a device to another customer in one step, across the registry, the credentials and the message store.
+//
+// The hand-over and the new token are one transaction. Certificates are revoked before it, so a crash leaves none valid that
+// should not be. Retained messages are removed after it, which package erasure repeats until it succeeds. So a request that
+// got no answer can be sent again.
+package handover
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/certificates"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/registry"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/operations/erasure"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// finishWithin is how long a request waits for the removal of retained messages.
+const finishWithin = 10 * time.Second
+
+// A Service hands devices over. All fields are required.
+type Service struct {
+	DB       store.DB
+	Registry *registry.Registry
+	Erasure  *erasure.Service
+}
+
+// A Request asks for a hand-over.
+type Request struct {
+	devices.NewHandover
+	DryRun bool
+}
+
+// A Result says what a Request has done, or in a dry run would do.
+type Result struct {
+	devices.HandoverResult
+	Device records.Device
+	Token  secret.String // the new one, if any
+}
+
+// HandOver carries out a request.
+func (s *Service) HandOver(ctx context.Context, a iam.Actor, org auth.OrgID, r Request) (result Result, err error) {
+	if err := s.Registry.Devices.MayHandOver(ctx, a, org); err != nil {
+		return result, err
+	}
+	ctx = iam.ForOrg(ctx, org)
+	result.Device, err = s.Registry.Devices.Device(ctx, a, org, r.Device.Type, r.Device.ID)
+	if err != nil {
+		return result, err
+	}
+	var certified, outside bool
+	err = s.DB.View(ctx, func(tx *store.Tx) (err error) {
+		certified, outside, err = records.OtherProofs(ctx, tx, org, r.Device)
+		return err
+	})
+	if err != nil {
+		return result, iam.Outage.Wrap(err)
+	}
+	revokes := r.NewCredentials && (certified || outside)
+	if r.DryRun || revokes { // a hand-over that is refused must not cost the device its certificates
+		if err := s.rehearse(ctx, a, r, &result); err != nil {
+			return Result{}, err
+		}
+	}
+	if !r.DryRun {
+		if err := s.carryOut(ctx, a, r, revokes, &result); err != nil {
+			return Result{}, err
+		}
+	}
+	result.Notes = append(result.Notes, credentialNotes(r.NewCredentials, certified, outside)...)
+	return result, nil
+}
+
+// rehearse runs the transaction and rolls it back.
+func (s *Service) rehearse(ctx context.Context, a iam.Actor, r Request, result *Result) error {
+	err := s.commit(new(store.DryRun).Context(ctx), a, r, result)
+	result.Token = secret.String{}
+	if reachedEnd := result.Source != ""; reachedEnd && errors.Is(err, store.ErrDryRun) {
+		return nil
+	}
+	return err
+}
+
+func (s *Service) carryOut(ctx context.Context, a iam.Actor, r Request, revokes bool, result *Result) error {
+	org := result.Device.Org
+	if revokes {
+		v := certificates.Revocation{Reason: "superseded"}
+		v.Org, v.Type, v.Device = org, r.Device.Type, r.Device.ID
+		if _, err := s.Registry.Certificates.Revoke(ctx, a, v); err != nil {
+			return err
+		}
+	}
+	if err := s.commit(ctx, a, r, result); err != nil {
+		return err
+	}
+	// Commit point: the device is the next customer's.
+	ctx, cancel := context.WithTimeout(ctx, finishWithin)
+	defer cancel()
+	if err := s.Erasure.Finish(ctx, org); err != nil {
+		result.Notes = append(result.Notes, "Its retained messages are not removed yet. The server keeps trying, and logs why.")
+	}
+	return nil
+}
+
+// commit makes the hand-over and replaces the token, in one transaction.
+func (s *Service) commit(ctx context.Context, a iam.Actor, r Request, result *Result) error {
+	d := result.Device
+	return s.Registry.Atomically(ctx, a, d.Org, func(ctx context.Context) (err error) {
+		if err := s.Registry.Devices.HandOver(ctx, a, d.Org, r.NewHandover, &result.HandoverResult); err != nil || !r.NewCredentials {
+			return err
+		}
+		result.Token, err = s.Registry.Credentials.RotateToken(ctx, a, d.Principal(), credentials.Rotation{})
+		return err
+	})
+}
+
+// credentialNotes says which credentials the former customer may still have.
+func credentialNotes(replaced, certified, outside bool) (notes []string) {
+	if !replaced {
+		return []string{"It keeps its token and certificates. If the former customer knows them, repeat this with new credentials."}
+	}
+	if certified {
+		notes = append(notes, "Its certificates are revoked. To give it another: keepmq device enrol")
+	}
+	if outside {
+		notes = append(notes, "An issuer of tokens or an authority of your own can still let it in. End its credentials there too.")
+	}
+	return notes
+}
