@@ -1,4 +1,4 @@
-// Code generated from the API's document by: go test ./internal/server/api -run TestClient -write-client; DO NOT EDIT.
+// Code generated from the API's document by: go test ./internal/web/api -run TestClient -write-client; DO NOT EDIT.
 
 package client
 

@@ -1,5 +1,5 @@
 // Package docs embeds the manual, so that the program can show it. Package
-// internal/server/manual renders and searches it.
+// internal/web/manual renders and searches it.
 package docs
 
 import "embed"

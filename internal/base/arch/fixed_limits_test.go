@@ -83,7 +83,7 @@ var fixedLimits = map[string]string{
 	"JSONata":                                  "device/jsonata: maxSteps maxBytes",
 	"Templates of actions":                     "integration/forwarding: maxFilled",
 	"`%u` and `%c`":                            "iam/records: MaxRules MaxFilter MaxClientID",
-	"JSON bodies":                              "server/api: maxBody maxPaths maxDetails maxImportBatch maxTokens",
+	"JSON bodies":                              "web/api: maxBody maxPaths maxDetails maxImportBatch maxTokens",
 	"Events in the history":                    "telemetry/reading: maxValues MaxName",
 	"Answers from other servers":               "notify/webhook: maxAnswer pki/ca/ocsp: MaxAnswer iam/oidc: maxAnswer",
 	"Revocation lists | 8":                     "iam/authorities: maxList largeList",

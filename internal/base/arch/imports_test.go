@@ -19,7 +19,7 @@ var areas = []string{
 
 // frontEnds take requests from outside. They share services, and never call each other.
 var frontEnds = []string{
-	"internal/server/api", "internal/server/console", "internal/integration/compat/watson",
+	"internal/web/api", "internal/web/console", "internal/integration/compat/watson",
 	"internal/integration/compat/cloudmqtt", "internal/ota/deviceapi", "internal/broker",
 }
 

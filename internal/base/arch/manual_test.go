@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/docs"
-	"github.com/keepmq/keepmq/internal/server/manual"
+	"github.com/keepmq/keepmq/internal/web/manual"
 )
 
 // The index leads to every page, and no link, anchor or picture is missing.

@@ -12,7 +12,7 @@ import (
 // its callers itself. All of those stand in routes.go, where they can be reviewed together.
 func TestRoutesInOnePlace(t *testing.T) {
 	route := regexp.MustCompile(`mux\.Handle(Func)?\(`)
-	files, err := filepath.Glob("../../server/api/*.go")
+	files, err := filepath.Glob("../../web/api/*.go")
 	if err != nil || len(files) == 0 {
 		t.Fatal(files, err)
 	}

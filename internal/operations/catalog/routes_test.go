@@ -111,7 +111,7 @@ func textOf(e ast.Expr, constants map[string]ast.Expr) string {
 func TestEveryRouteBelongsToAResource(t *testing.T) {
 	t.Parallel()
 	all := slices.Concat(describedRoutes(t), compatRoutes())
-	for _, folder := range []string{"server/api", "ota/deviceapi", "broker"} {
+	for _, folder := range []string{"web/api", "ota/deviceapi", "broker"} {
 		all = append(all, muxRoutes(t, folder)...)
 	}
 	all = append(all, route{http.MethodGet, "/pki"}) // api.Published answers without a mux

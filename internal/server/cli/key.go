@@ -12,10 +12,10 @@ import (
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/operations/keys"
-	"github.com/keepmq/keepmq/internal/server/api"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/server/node"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/web/api"
 )
 
 const notReencrypted = "Stored data is not encrypted again: an earlier copy of the keys still opens what was stored before now, and nothing later."

@@ -19,10 +19,10 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/pki/servercert"
-	"github.com/keepmq/keepmq/internal/server/api"
 	"github.com/keepmq/keepmq/internal/server/config"
-	"github.com/keepmq/keepmq/internal/server/console"
 	"github.com/keepmq/keepmq/internal/storage/audit"
+	"github.com/keepmq/keepmq/internal/web/api"
+	"github.com/keepmq/keepmq/internal/web/console"
 )
 
 // portTLS has the certificates and the ticket keys of the public ports, and checks the certificates of clients.

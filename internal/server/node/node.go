@@ -70,15 +70,15 @@ import (
 	"github.com/keepmq/keepmq/internal/operations/queueadmin"
 	"github.com/keepmq/keepmq/internal/operations/usage"
 	"github.com/keepmq/keepmq/internal/ota/deviceapi"
-	"github.com/keepmq/keepmq/internal/server/api"
 	"github.com/keepmq/keepmq/internal/server/config"
-	"github.com/keepmq/keepmq/internal/server/console"
 	"github.com/keepmq/keepmq/internal/server/selfcheck"
 	"github.com/keepmq/keepmq/internal/server/services"
 	"github.com/keepmq/keepmq/internal/server/tracing"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/web/api"
+	"github.com/keepmq/keepmq/internal/web/console"
 )
 
 // drainTime is how long a graceful stop may take.

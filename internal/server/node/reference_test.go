@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/keepmq/keepmq/internal/base/reftest"
-	"github.com/keepmq/keepmq/internal/server/api"
+	"github.com/keepmq/keepmq/internal/web/api"
 )
 
 func TestReference(t *testing.T) {

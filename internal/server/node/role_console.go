@@ -14,7 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/httpproxy"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/pki/servercert"
-	"github.com/keepmq/keepmq/internal/server/console"
+	"github.com/keepmq/keepmq/internal/web/console"
 )
 
 // openConsole opens the public HTTPS port. This process terminates TLS, parses HTTP and

@@ -105,7 +105,7 @@ func (s *site) routes(owner *account) []route {
 		}
 	}
 
-	for _, file := range []string{"server/api/routes.go", "server/console/routes.go", "ota/deviceapi/ota.go"} {
+	for _, file := range []string{"web/api/routes.go", "web/console/routes.go", "ota/deviceapi/ota.go"} {
 		text, err := os.ReadFile("../../../internal/" + file)
 		s.must(err)
 		source := strings.ReplaceAll(string(text), `"+base+"`, "/api/v1")

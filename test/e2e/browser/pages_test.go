@@ -129,7 +129,7 @@ func TestEveryPage(t *testing.T) {
 // consolePages returns the routes of the console's pages.
 func consolePages(t *testing.T) (all []string) {
 	t.Helper()
-	b, err := os.ReadFile("../../../internal/server/console/routes.go")
+	b, err := os.ReadFile("../../../internal/web/console/routes.go")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 // coreRace has the packages whose goroutines share the most state. The core runs their quick tests with the race detector.
 var coreRace = selection{
 	"internal/base", "internal/broker", "internal/cluster", "internal/mqtt",
-	"internal/storage/engine", "internal/server/api", "internal/server/console",
+	"internal/storage/engine", "internal/web/api", "internal/web/console",
 }
 
 // coreTests are the tests of the program that guard the promises in every run of the gate.
@@ -120,11 +120,11 @@ var sliceParts = []*part{
 	},
 	{
 		name: "race-api", about: "the API", budget: 4,
-		shares: []share{{raceStep, in("internal/server/api")}},
+		shares: []share{{raceStep, in("internal/web/api")}},
 	},
 	{
 		name: "race-console", about: "the console", budget: 5,
-		shares: []share{{raceStep, in("internal/server/console")}},
+		shares: []share{{raceStep, in("internal/web/console")}},
 	},
 	{
 		name: "race-server", about: "the rest of internal/server", budget: 4,

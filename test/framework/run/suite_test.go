@@ -40,7 +40,7 @@ func TestSuiteNamesWhatExists(t *testing.T) {
 		if coreTests.has(test) && inCore[test] == nil {
 			t.Errorf("the core does not run %s %s", test.pkg.dir, test.name)
 		}
-		isWeb := test.pkg.dir == "internal/server/api" || test.pkg.dir == "internal/server/console"
+		isWeb := test.pkg.dir == "internal/web/api" || test.pkg.dir == "internal/web/console"
 		if isWeb && test.quick() && !test.has(testtier.NoRace) && inCore[test] == nil {
 			t.Errorf("the core does not run %s %s with the race detector", test.pkg.dir, test.name)
 		}

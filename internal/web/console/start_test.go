@@ -44,8 +44,6 @@ import (
 	"github.com/keepmq/keepmq/internal/operations/queueadmin"
 	"github.com/keepmq/keepmq/internal/operations/usage"
 	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
-	"github.com/keepmq/keepmq/internal/server/api"
-	"github.com/keepmq/keepmq/internal/server/console"
 	"github.com/keepmq/keepmq/internal/server/services"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -55,6 +53,8 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+	"github.com/keepmq/keepmq/internal/web/api"
+	"github.com/keepmq/keepmq/internal/web/console"
 )
 
 // A fixture is a real console over TLS, on a registry in a SQLite file and the

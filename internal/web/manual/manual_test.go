@@ -8,7 +8,7 @@ import (
 	"testing/fstest"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/server/manual"
+	"github.com/keepmq/keepmq/internal/web/manual"
 )
 
 func render(t *testing.T, name, source string) *manual.Page {

@@ -5,7 +5,7 @@ import (
 	"encoding/pem"
 	"testing"
 
-	"github.com/keepmq/keepmq/internal/server/api"
+	"github.com/keepmq/keepmq/internal/web/api"
 )
 
 func FuzzParseCSR(f *testing.F) {

@@ -10,9 +10,9 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/server/sheets"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
+	"github.com/keepmq/keepmq/internal/web/sheets"
 )
 
 // A csvForm offers a download: part "download CSV".

@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/device/inventory"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/server/manual"
+	"github.com/keepmq/keepmq/internal/web/manual"
 )
 
 // maxHits is how many results of each kind a search shows.

@@ -16,7 +16,7 @@ import (
 
 var writeClient = flag.Bool("write-client", false, "write the operations and types of package client")
 
-const clientHead = "// Code generated from the API's document by: go test ./internal/server/api -run TestClient -write-client; DO NOT EDIT.\n\npackage client\n\n"
+const clientHead = "// Code generated from the API's document by: go test ./internal/web/api -run TestClient -write-client; DO NOT EDIT.\n\npackage client\n\n"
 
 // Whatever the Go client asks for, and every field of its types, is in the document. It
 // may lack what is newer than it: -write-client adds that.
@@ -38,7 +38,7 @@ func TestClient(t *testing.T) {
 		documented := said(made)
 		for line := range said(there) {
 			if !documented[line] {
-				t.Errorf("client/%s has what the document has not: %s\nwrite it again with: go test ./internal/server/api -run TestClient -write-client", name, line)
+				t.Errorf("client/%s has what the document has not: %s\nwrite it again with: go test ./internal/web/api -run TestClient -write-client", name, line)
 			}
 		}
 	}

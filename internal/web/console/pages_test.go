@@ -13,7 +13,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/records"
-	"github.com/keepmq/keepmq/internal/server/console"
+	"github.com/keepmq/keepmq/internal/web/console"
 )
 
 func TestEveryAnswerIsProtected(t *testing.T) {

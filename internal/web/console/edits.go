@@ -12,8 +12,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/server/console/pageform"
 	"github.com/keepmq/keepmq/internal/storage/audit"
+	"github.com/keepmq/keepmq/internal/web/console/pageform"
 )
 
 // This file keeps a form that stays open from undoing somebody else's change. Package pageform explains how.

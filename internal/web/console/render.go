@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"sync"
 
-	"github.com/keepmq/keepmq/internal/server/console/pageform"
+	"github.com/keepmq/keepmq/internal/web/console/pageform"
 )
 
 //go:embed templates/*.html templates/parts/*.html assets/* icons/*

@@ -14,7 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/server/console"
+	"github.com/keepmq/keepmq/internal/web/console"
 )
 
 type event struct{ name, data string }

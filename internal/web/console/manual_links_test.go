@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/docs"
-	"github.com/keepmq/keepmq/internal/server/manual"
+	"github.com/keepmq/keepmq/internal/web/manual"
 )
 
 func TestEveryPageHasAManualSection(t *testing.T) {

@@ -13,9 +13,9 @@ import (
 	"github.com/keepmq/keepmq/internal/base/csvsheet"
 	"github.com/keepmq/keepmq/internal/device/inventory"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/server/console"
-	"github.com/keepmq/keepmq/internal/server/sheets"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+	"github.com/keepmq/keepmq/internal/web/console"
+	"github.com/keepmq/keepmq/internal/web/sheets"
 )
 
 func TestDownloadDevices(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/duration"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/server/console/pageform"
+	"github.com/keepmq/keepmq/internal/web/console/pageform"
 )
 
 // kindChecks has the values of input.Type that are texts for the browser, each with what reads it. A

@@ -13,10 +13,10 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/server/sheets"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+	"github.com/keepmq/keepmq/internal/web/sheets"
 )
 
 // InSheet says how a file for a spreadsheet writes numbers and times.

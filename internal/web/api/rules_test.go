@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/client"
-	"github.com/keepmq/keepmq/internal/server/api"
+	"github.com/keepmq/keepmq/internal/web/api"
 )
 
 // These tests walk the whole document, so a new route follows the rules or fails them.

@@ -3,7 +3,7 @@ package console
 import (
 	"path"
 
-	"github.com/keepmq/keepmq/internal/server/manual"
+	"github.com/keepmq/keepmq/internal/web/manual"
 )
 
 // manualSections names the part of the manual that explains each page, and the pages below it.

@@ -35,12 +35,12 @@ import (
 	"github.com/keepmq/keepmq/internal/operations/queueadmin"
 	"github.com/keepmq/keepmq/internal/operations/usage"
 	"github.com/keepmq/keepmq/internal/pki/ca"
-	"github.com/keepmq/keepmq/internal/server/manual"
 	"github.com/keepmq/keepmq/internal/server/services"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/web/manual"
 )
 
 // A Config names the parts the console stands on.

@@ -15,8 +15,8 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/records"
-	"github.com/keepmq/keepmq/internal/server/console"
 	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
+	"github.com/keepmq/keepmq/internal/web/console"
 )
 
 // withTable shares a dashboard that lists sensor-1 and outside, and returns its ID.

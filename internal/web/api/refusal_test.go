@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/keepmq/keepmq/internal/server/api"
+	"github.com/keepmq/keepmq/internal/web/api"
 )
 
 func TestMalformedRequests(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/docs"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/ratelimit"
-	"github.com/keepmq/keepmq/internal/server/manual"
+	"github.com/keepmq/keepmq/internal/web/manual"
 )
 
 const (

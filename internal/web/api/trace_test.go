@@ -8,7 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/operations/packettrace"
-	"github.com/keepmq/keepmq/internal/server/api"
+	"github.com/keepmq/keepmq/internal/web/api"
 )
 
 // A trace is read as it grows, to its end; whoever may not read it any more is cut off.

@@ -32,7 +32,6 @@ import (
 	"github.com/keepmq/keepmq/internal/operations/packettrace"
 	"github.com/keepmq/keepmq/internal/operations/queueadmin"
 	"github.com/keepmq/keepmq/internal/operations/usage"
-	"github.com/keepmq/keepmq/internal/server/api"
 	"github.com/keepmq/keepmq/internal/server/services"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
@@ -41,6 +40,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+	"github.com/keepmq/keepmq/internal/web/api"
 )
 
 // A fixture is a real server: the API over TLS, on a registry, an authority and
