@@ -11,7 +11,7 @@ import (
 	"syscall"
 
 	"github.com/keepmq/keepmq/internal/base/zones"
-	"github.com/keepmq/keepmq/internal/server/cli"
+	"github.com/keepmq/keepmq/internal/cli"
 )
 
 func main() {

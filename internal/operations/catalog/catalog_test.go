@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/integration/forwarding"
 	"github.com/keepmq/keepmq/internal/operations/catalog"
-	"github.com/keepmq/keepmq/internal/server/services"
+	"github.com/keepmq/keepmq/internal/services"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 )

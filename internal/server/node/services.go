@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/incident/accesslog"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/operations/brokeradmin"
-	"github.com/keepmq/keepmq/internal/server/services"
+	"github.com/keepmq/keepmq/internal/services"
 )
 
 // openServices builds the services that the API and the console share.

@@ -43,7 +43,7 @@ import (
 	"github.com/keepmq/keepmq/internal/operations/transfer"
 	"github.com/keepmq/keepmq/internal/operations/usage"
 	"github.com/keepmq/keepmq/internal/pki/servercert"
-	"github.com/keepmq/keepmq/internal/server/services"
+	"github.com/keepmq/keepmq/internal/services"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 	"github.com/keepmq/keepmq/internal/telemetry/history"

@@ -32,7 +32,7 @@ import (
 	"github.com/keepmq/keepmq/internal/operations/packettrace"
 	"github.com/keepmq/keepmq/internal/operations/queueadmin"
 	"github.com/keepmq/keepmq/internal/operations/usage"
-	"github.com/keepmq/keepmq/internal/server/services"
+	"github.com/keepmq/keepmq/internal/services"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/storage/store"

@@ -35,7 +35,7 @@ import (
 	"github.com/keepmq/keepmq/internal/operations/queueadmin"
 	"github.com/keepmq/keepmq/internal/operations/usage"
 	"github.com/keepmq/keepmq/internal/pki/ca"
-	"github.com/keepmq/keepmq/internal/server/services"
+	"github.com/keepmq/keepmq/internal/services"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"

@@ -20,9 +20,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/cli"
 	"github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/cluster/health"
-	"github.com/keepmq/keepmq/internal/server/cli"
 	"github.com/keepmq/keepmq/test/robustness/sim/machine"
 )
 

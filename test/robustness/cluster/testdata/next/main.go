@@ -11,7 +11,7 @@ import (
 	"syscall"
 	_ "unsafe"
 
-	"github.com/keepmq/keepmq/internal/server/cli"
+	"github.com/keepmq/keepmq/internal/cli"
 )
 
 var version string // set by the linker

@@ -93,7 +93,7 @@ func TestExplicitFieldsExist(t *testing.T) {
 	t.Parallel()
 	var generated string
 	for _, name := range []string{"types.go", "operations.go"} {
-		text, err := os.ReadFile(filepath.Join("../../../client", name))
+		text, err := os.ReadFile(filepath.Join("../../client", name))
 		if err != nil {
 			t.Fatal(err)
 		}

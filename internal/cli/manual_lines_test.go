@@ -35,8 +35,8 @@ func TestManualNamesRealCommands(t *testing.T) {
 		}
 	}
 
-	pages := []string{"../../../README.md", "../../../CONTRIBUTING.md"}
-	err := filepath.WalkDir("../../../docs", func(name string, _ fs.DirEntry, err error) error {
+	pages := []string{"../../README.md", "../../CONTRIBUTING.md"}
+	err := filepath.WalkDir("../../docs", func(name string, _ fs.DirEntry, err error) error {
 		if strings.HasSuffix(name, ".md") {
 			pages = append(pages, name)
 		}

@@ -19,7 +19,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/base/testtool"
-	"github.com/keepmq/keepmq/internal/server/cli"
+	"github.com/keepmq/keepmq/internal/cli"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/server/node"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
