@@ -1,6 +1,5 @@
-// Package server holds what puts the areas together, and what people and programs talk to:
-// the process (node), its configuration, the REST API, the console and the command line.
+// Package server holds the process: its configuration, its parts and their health. Package node opens the stores and the ports
+// for each way of running KeepMQ, and has package services build the rest.
 //
-// Operations on a whole installation belong here too, such as backups and usage. The rules
-// of a feature do not: they live in the feature's own area.
+// The rules of a feature do not belong here: they live in the feature's own area.
 package server

@@ -13,7 +13,8 @@ const modulePath = "github.com/keepmq/keepmq/"
 
 // areas are the folders of internal/. Each may import only itself and those after it.
 var areas = []string{
-	"server", "integration", "edge", "automation", "incident", "ota", "telemetry", "device", "notify",
+	"cli", "server", "web", "services", "operations",
+	"integration", "edge", "automation", "incident", "ota", "telemetry", "device", "notify",
 	"iam", "pki", "broker", "cluster", "storage", "mqtt", "base",
 }
 

@@ -127,8 +127,8 @@ var sliceParts = []*part{
 		shares: []share{{raceStep, in("internal/web/console")}},
 	},
 	{
-		name: "race-server", about: "the rest of internal/server", budget: 4,
-		shares: []share{{raceStep, in("internal/server")}},
+		name: "race-server", about: "the command line, the process and the operator's services", budget: 4,
+		shares: []share{{raceStep, in("internal/cli", "internal/server", "internal/web", "internal/services", "internal/operations")}},
 	},
 	{
 		name: "race-iam", about: "identity and access", budget: 7,
