@@ -19,6 +19,13 @@ import (
 
 // inPartitions gives the recording an engine that can have partitions. It returns how to change their number.
 func (h *recording) inPartitions() (divide func(count int)) {
+	e := h.usePartitionedEngine()
+	remotetest.Run(h.t, h.Run)
+	return func(count int) { h.check(e.Repartition(h.t.Context(), recordedOrg, count, "site/{key}/#")) }
+}
+
+// usePartitionedEngine replaces the engine, and starts no background work.
+func (h *recording) usePartitionedEngine() *partition.Local {
 	t, ctx := h.t, h.t.Context()
 	e, err := partition.OpenLocal(ctx, embedded.Options{Dir: "messages", FS: vfs.NewMem(), Log: h.Log,
 		Sealer: func(ctx context.Context, id auth.OrgID) (embedded.Sealer, error) {
@@ -30,8 +37,7 @@ func (h *recording) inPartitions() (divide func(count int)) {
 		h.local, h.Engine, h.Mapper.Engine = e.Engine, e.Engine, e.Engine
 		return nil
 	}))
-	remotetest.Run(t, h.Run)
-	return func(count int) { h.check(e.Repartition(ctx, recordedOrg, count, "site/{key}/#")) }
+	return e
 }
 
 // Mapped devices and topics are recorded once and in order while the partitions grow, and a type's limit holds for all together.

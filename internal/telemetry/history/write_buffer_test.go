@@ -212,7 +212,7 @@ func TestPresetsAreBufferedIfTheirEventsCanBeReadAgain(t *testing.T) {
 			r := newRecording(t, false)
 			ctx := store.ForOrg(t.Context(), string(recordedOrg))
 			r.check(r.Paused(ctx, recordedOrg, func() error {
-				r.inPartitions()
+				r.usePartitionedEngine()
 				homie := records.DeviceType{Org: recordedOrg, ID: "homie", Mapping: &mapping.Mapping{Preset: "homie", Register: 10}}
 				_, err := r.Devices.CreateDeviceType(ctx, administrator, homie)
 				return err
