@@ -219,9 +219,15 @@ func lackingClients(nodes []health.Node, mean int) (sum int) {
 	return sum
 }
 
-// isEven reports whether each node is within a tenth of the mean, or within two clients.
+// A node's number of clients may differ from the mean by the larger of these.
+const (
+	tolerancePercent = 10
+	toleranceClients = 2
+)
+
+// isEven reports whether each node is within the tolerance of the mean.
 func isEven(nodes []health.Node, mean int) bool {
-	tolerance := max(mean/10, 2)
+	tolerance := max(mean*tolerancePercent/100, toleranceClients)
 	return !slices.ContainsFunc(nodes, func(n health.Node) bool { return n.Clients < mean-tolerance || n.Clients > mean+tolerance })
 }
 

@@ -36,6 +36,9 @@ import (
 // It is small, because a publication may have to wait for such a round before its own.
 const roundSize = 256
 
+// eagerSubscribers is how many clean subscribers the first round resumes. A few cost less than asking about every topic.
+const eagerSubscribers = roundSize
+
 // mayDefer is false for the members of a shared subscription, among which the leader chooses by their holders.
 func (s *session) mayDefer() bool {
 	for _, sub := range s.subscriptions {
@@ -51,7 +54,7 @@ func (s *session) mayDefer() bool {
 func (g *group) writeFirstRound() {
 	g.deferred = make(map[engine.SessionID]*session, len(g.sessions))
 	g.deferredClean = map[auth.OrgID]*topic.Tree[[]*session]{}
-	room := roundSize // for clean subscribers: a few cost less than asking about every topic
+	room := eagerSubscribers
 	for handle, s := range g.sessions {
 		switch {
 		case !s.established:

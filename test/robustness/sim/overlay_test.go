@@ -115,6 +115,7 @@ func build(t *testing.T, program string, edits ...edit) {
 	sources := map[string]string{}
 	must(t, applyEdits(sources, filepath.Join(goRoot, "src"), goEdits))
 	must(t, applyEdits(sources, moduleRoot(t), edits))
+	setThresholds(t, sources)
 	for _, name := range hashingFiles {
 		path := filepath.Join(goRoot, "src/internal/runtime/maps", name)
 		must(t, load(sources, path))

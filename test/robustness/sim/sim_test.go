@@ -43,19 +43,10 @@ var (
 // hung is the real time after which a run counts as an endless loop.
 const hung = 15 * time.Minute
 
-// productEdits are all that the simulator changes in KeepMQ, unless a bug is switched on.
+// productEdits and thresholds are all that the simulator changes in KeepMQ, unless a bug is switched on.
 var productEdits = []edit{
 	// The runtime's cleanups run outside the bubble, and so cannot wake the tuning of the garbage collector.
 	insert("internal/server/node/collector.go", "func nextCollection() <-chan struct{} {", "if true { return nil }"),
-	// A few dozen sessions take many rounds to resume.
-	{"internal/cluster/sessionlink/resume.go", "roundSize = 256", "roundSize = 1"},
-	{"internal/cluster/sessionlink/resume.go", "room := roundSize", "room := 0"},
-	// A few dozen clients are never balanced well enough.
-	{"internal/cluster/balance_clients.go", "max(mean/10, 2)", "0"},
-	// A run of minutes compacts its logs and needs snapshots, as a real cluster does in hours.
-	{"internal/cluster/group/compact.go", "5 * time.Minute", "20 * time.Second"},
-	{"internal/cluster/group/compact.go", "= 1 << 20", "= 4 << 10"},
-	{"internal/cluster/group/compact.go", "= 64 << 20", "= 32 << 10"},
 	// Replicas apply half of the revocations late, so that a node has heard of one while its replica would still admit the client.
 	insert("internal/cluster/replica/control.go", "import (", `simbytes "bytes"; simtime "time"`),
 	insert("internal/cluster/replica/control.go", "func (c *Control) replay(index uint64, change []byte) error {",
