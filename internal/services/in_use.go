@@ -11,7 +11,7 @@ import (
 )
 
 // InUse reports whether an organisation has stored anything for the resource of that name. It checks no permission.
-func (s Set) InUse(ctx context.Context, org auth.OrgID, name string) (used bool, err error) {
+func (s *Set) InUse(ctx context.Context, org auth.OrgID, name string) (used bool, err error) {
 	var tests []string
 	for _, r := range catalog.Resources {
 		if r.Name != name {

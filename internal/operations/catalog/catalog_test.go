@@ -9,11 +9,10 @@ import (
 
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
-	"github.com/keepmq/keepmq/internal/integration/forwarding"
 	"github.com/keepmq/keepmq/internal/operations/catalog"
 	"github.com/keepmq/keepmq/internal/services"
+	"github.com/keepmq/keepmq/internal/services/servicestest"
 	"github.com/keepmq/keepmq/internal/storage/resource"
-	"github.com/keepmq/keepmq/internal/telemetry/history"
 )
 
 func TestNothingIsDeclaredTwice(t *testing.T) {
@@ -120,9 +119,8 @@ func TestOrderOfImport(t *testing.T) {
 func TestContainmentHasEveryDeclaredWay(t *testing.T) {
 	t.Parallel()
 	base := registrytest.Open(t, t.TempDir(), registry.Config{})
-	config := services.Config{DB: base.DB, Ring: base.Ring, Registry: base.Registry, Log: base.Log, History: &history.Service{}}
-	incidents := services.New(config).Incidents
-	incidents.AddWays(new(forwarding.Service).Ways()) // the node builds this one
+	stores := services.Stores{Engine: base.OpenEngine(t).Engine}
+	incidents := servicestest.New(t, base, services.Config{}, services.Process{Stores: stores}).Incidents
 	for _, r := range catalog.Resources {
 		for _, opening := range r.Opens {
 			if opening.Containment == 0 {

@@ -1,88 +1,31 @@
 package node
 
 import (
-	"context"
 	"crypto/x509"
 	"fmt"
 	"net/netip"
 	"net/url"
-	"time"
 
-	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/mail"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/iam/oidc"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/mqtt/quota"
-	"github.com/keepmq/keepmq/internal/notify/alert"
-	"github.com/keepmq/keepmq/internal/notify/mailserver"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/server/config"
 )
 
-// openAlerts builds what tells people of what is unusual.
-func (n *Node) openAlerts() error {
-	c := n.config.Alerts
-	guard, err := guardOf("alerts.webhook_allow", c.WebhookAllow)
-	if err != nil {
-		return err
-	}
-	roots, err := authorities("alerts.webhook_ca", c.WebhookCA)
-	if err != nil {
-		return err
-	}
-	n.alerts = alert.New(alert.Config{
-		DB:           n.db,
-		Ring:         n.ring,
-		Access:       n.registry.Access,
-		Certificates: n.registry.Certificates,
-		Members:      n.registry.Members,
-		People:       n.registry.People,
-		Webhooks:     webhook.New(guard, roots),
-		Operators:    c.Recipients,
-		Server:       n.URL,
-		Log:          n.log,
-		Mail:         n.post.Mail,
-	})
-	n.limitLog.Watch(func(e quota.Event) {
-		n.alerts.Note(alert.Fact{Kind: alert.LimitReached, Org: auth.OrgID(e.Org), Who: "limit:" + e.Limit.String(), Client: e.Client})
-	})
-	n.openReporter()
-	n.limitLog.WatchBlocked(func(e quota.Event) {
-		n.registry.Verifier.NoteFullQueue(e)
-		if e.DiskFull {
-			n.control.reporter.NoteRefused(auth.OrgID(e.Org))
-		}
-	})
-	n.registry.Devices.OnSetAside(n.forgetLimitEvents)
-	n.registry.Devices.OnHandover(n.forgetLimitEventsOnHandover)
-	return nil
-}
-
-// resolveAlerts resolves the alerts about routes, queues and histories that have recovered, until ctx ends.
-func (n *Node) resolveAlerts(ctx context.Context) {
-	const failure = "cannot check whether alerts have ended; retrying"
-	routes := func(ctx context.Context) error { return n.services.Deliveries.ResolveAlerts(ctx, n.alerts) }
-	background.Run(ctx, n.log,
-		background.Job{Do: routes, Every: 10 * time.Second, Failure: failure},
-		background.Job{Do: n.queues.ResolveDrained, Every: time.Minute, Failure: failure},
-		background.Job{Do: n.history.ResolveAlerts, Every: time.Minute, Failure: failure})
-}
-
-// openPost builds what sends e-mails. Unless the configuration names a mail server, loadMailServer gives it the stored one.
-func (n *Node) openPost() (err error) {
+// newPost returns the queue of e-mail to people. Unless the configuration names a mail server, services.New gives it the stored one.
+func (n *Node) newPost() (_ *mailqueue.Post, err error) {
 	sender := new(mail.Sender)
 	if m := n.config.Alerts.Mail; m.Server != "" {
 		sender, err = newMailSender(m)
 		if err != nil {
-			return err
+			return nil, err
 		}
 	}
 	sender.Domain = n.publicHost
-	n.post = mailqueue.New(mailqueue.Config{DB: n.db, Ring: n.ring, Mail: sender, Server: n.URL, Log: n.log})
-	return nil
+	return mailqueue.New(mailqueue.Config{DB: n.db, Ring: n.ring, Mail: sender, Server: n.URL, Log: n.log}), nil
 }
 
 // publicHost returns the name by which people reach the server.
@@ -92,18 +35,6 @@ func (n *Node) publicHost() string {
 		return ""
 	}
 	return address.Hostname()
-}
-
-// loadMailServer has e-mail go through the mail server that an administrator has set up, unless the configuration names one.
-func (n *Node) loadMailServer(ctx context.Context) error {
-	n.mailServer = mailserver.New(mailserver.Config{DB: n.db, Ring: n.ring, People: n.registry.People, Sender: n.post.Mail, Log: n.log})
-	if err := n.mailServer.Load(ctx); err != nil {
-		return err
-	}
-	if !n.post.Ready() {
-		n.log.Info("no mail server is set up (alerts.mail, or in the console): people get no e-mail")
-	}
-	return nil
 }
 
 // CheckMail reads the files of the mail server and the heartbeat, as a start does. It does not connect.
@@ -161,12 +92,12 @@ func guardOf(key string, ranges []string) (g webhook.Guard, err error) {
 }
 
 // signInClient returns what speaks to the sign-in providers of organisations.
-func (n *Node) signInClient() (*oidc.Client, error) {
-	guard, err := guardOf("sign_in.provider_allow", n.config.SignIn.ProviderAllow)
+func signInClient(c config.Config) (*oidc.Client, error) {
+	guard, err := guardOf("sign_in.provider_allow", c.SignIn.ProviderAllow)
 	if err != nil {
 		return nil, err
 	}
-	roots, err := authorities("sign_in.provider_ca", n.config.SignIn.ProviderCA)
+	roots, err := authorities("sign_in.provider_ca", c.SignIn.ProviderCA)
 	if err != nil {
 		return nil, err
 	}

@@ -58,7 +58,7 @@ func copyAnonymously(ctx context.Context, src *backup.Source, originalDir, copyD
 		if err := n.openOffline(ctx); err != nil {
 			return nil, err
 		}
-		if err := n.openFaces(ctx); err != nil {
+		if err := runSteps(ctx, n.openBroker, n.openWeb); err != nil {
 			return nil, err
 		}
 	}

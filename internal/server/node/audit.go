@@ -7,8 +7,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/sleep"
-	"github.com/keepmq/keepmq/internal/broker"
-	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 )
 
@@ -38,14 +36,4 @@ func (s *state) keepAudit(ctx context.Context) {
 	}
 	sleep.For(ctx, time.Minute)
 	background.Run(ctx, s.log, background.Job{Do: upkeep, AtStart: true, Every: time.Hour})
-}
-
-// noteRefused has a CONNECT that the broker refused counted for the audit record.
-func (n *Node) noteRefused(r broker.Refused) {
-	noted := refusals.NotedRefusal{Org: r.Who.Org, Who: r.Client, Address: r.Address}
-	if noted.Org != "" {
-		noted.Who = r.Who.String()
-	}
-	noted.Class = refusals.RefusalClass(r.Reason.Class())
-	n.registry.Refusals.NoteRefusal(noted)
 }

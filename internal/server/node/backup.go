@@ -18,29 +18,10 @@ var notCopied = []string{
 	"*.new", "lost+found", lockedFile, stampFile,
 }
 
-func (n *Node) openBackups(ctx context.Context) (err error) {
-	n.backups, err = backup.Open(ctx, backup.Config{Stores: n.forBackup(), Registry: n.registry, Alerts: n.alerts, Log: n.log,
-		Dir: n.folder.path, Format: formatVersion, Skip: notCopied, Replacing: n.replacing, OpenPlace: n.openPlace})
-	n.ca.WhenVerified(n.readmit)
-	return err
-}
-
-func (n *Node) replacing(ctx context.Context, org auth.OrgID, replace func() error) error {
-	return n.history.Paused(ctx, org, func() error {
-		resumeAlarms := n.alarms.Pause(org)
-		defer resumeAlarms()
-		defer n.services.Artifacts.Reload(org)
-		defer n.services.Rollouts.Wake()
-		defer n.services.Deliveries.Sync(ctx)
-		defer n.services.Edge.WakeFleets()
-		return replace()
-	})
-}
-
 // readmit lets a device in whose certificate was renewed after the backup that was restored.
 func (n *Node) readmit(ctx context.Context, org auth.OrgID, cert *x509.Certificate) {
 	// Certificates are backdated, and the old server may have run a little longer.
-	gap, ok := n.backups.Gap(org)
+	gap, ok := n.services.Backups.Gap(org)
 	if !ok || cert.NotBefore.Before(gap.From.Add(-time.Hour)) || cert.NotBefore.After(gap.To.Add(24*time.Hour)) {
 		return
 	}
@@ -55,7 +36,7 @@ func (n *Node) readmit(ctx context.Context, org auth.OrgID, cert *x509.Certifica
 
 // lastRestore returns the value of mqtt.RestoredProperty.
 func (n *Node) lastRestore(org auth.OrgID) string {
-	return restoreText(n.backups.Gap(org))
+	return restoreText(n.services.Backups.Gap(org))
 }
 
 func restoreText(gap backup.Gap, restored bool) string {

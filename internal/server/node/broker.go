@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"iter"
 	"log/slog"
 	"net"
 	"net/http"
@@ -10,13 +9,13 @@ import (
 
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/broker/admission"
-	"github.com/keepmq/keepmq/internal/device/downlink"
 	"github.com/keepmq/keepmq/internal/integration/connevents"
+	"github.com/keepmq/keepmq/internal/integration/quickstart"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
-	"github.com/keepmq/keepmq/internal/operations/brokeradmin"
 	"github.com/keepmq/keepmq/internal/operations/packettrace"
 	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/services"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -24,7 +23,7 @@ import (
 type frontPart interface {
 	frontClients
 	// open builds the front. c has control's hooks.
-	open(c broker.Config) (brokers, error)
+	open(c broker.Config) (services.Brokers, error)
 	// addr returns where MQTT is served.
 	addr() *net.TCPAddr
 	// run lets clients in. It may return at once, or only after drain.
@@ -46,27 +45,6 @@ type frontClients interface {
 	// ownClient says how control connects, as any client does.
 	ownClient() client.Config
 	observe(*broker.Observer, packettrace.Watch) (stop func())
-}
-
-// brokers is what control needs of its own broker, or of all fronts together.
-type brokers interface {
-	brokerUsage
-	brokeradmin.Brokers
-	downlink.Brokers
-	Connected(auth.OrgID) []broker.Connect
-	Restart(ctx context.Context, org auth.OrgID, reset bool) error
-	Retell(open func(broker.Connect))
-	Shutdown(context.Context) error
-}
-
-type brokerUsage interface {
-	Usage(auth.OrgID) broker.Usage
-	UsageOf(auth.Principal) broker.ClientUsage
-	Totals(auth.OrgID) broker.Totals
-	AllTotals() iter.Seq2[auth.OrgID, broker.Totals]
-	Carried() iter.Seq2[auth.OrgID, int64]
-	Traffic() iter.Seq2[auth.Principal, int64]
-	Snapshot() broker.Snapshot
 }
 
 // Messages that wait for connected clients may take an eighth of the process's memory, up to 1 GiB.
@@ -100,18 +78,18 @@ func brokerConfig(c config.Config, e engine.Engine, log *slog.Logger) broker.Con
 }
 
 // openBroker connects the front to control's services.
-func (n *Node) openBroker() (err error) {
+func (n *Node) openBroker(context.Context) (err error) {
+	n.budget = newBudget(n.config)
 	c := brokerConfig(n.config, n.engine, n.log)
-	c.Verifier, c.Registrar, c.Answerer = n.verifier(), n.registry.Verifier, n.registry.Verifier
-	c.Guard = n.services.Commands.Guard(n.services.Desired.Guard(guards{n.homes, n.manage}))
-	c.Budget = n.budget
-	c.AbsentRights = n.registry.Verifier.AbsentRights
-	c.Schemas = n.registry.Verifier
-	c.LimitLog, c.Refusals, c.Restored = n.limitLog, n.registry.RefusalLog, n.lastRestore
-	c.Connected, c.Disconnected, c.Used, c.Gone = n.noteConnect, n.noteDisconnect, n.noteUse, n.monitor.Forget
-	c.Reported = func(r broker.Report) { n.presence.Reported(r.Org, r.Device, r.At) }
-	c.Refused, c.Failed, c.Answered = n.noteRefused, n.noteFailed, n.answered()
-	c.Dropped = n.alerts.NoteDrop
+	n.services.HookInto(&c)
+	if n.config.MQTT.Quickstart {
+		n.log.Warn("anybody can connect to the organisation quickstart (mqtt.quickstart); it reaches no other")
+		c.Verifier = quickstart.Beside(n.registry.Verifier)
+	}
+	c.Budget, c.Restored = n.budget, n.lastRestore
+	if n.spans != nil {
+		c.Answered = n.recordConnectSpan
+	}
 	n.broker, err = n.front.open(c)
 	return err
 }

@@ -22,7 +22,7 @@ func (t *controlTerm) alertDifference(ctx context.Context, group int) {
 // alertUnaligned tells an organisation that it is served although alignOrg has not succeeded.
 func (n *Node) alertUnaligned(ctx context.Context, org auth.OrgID) {
 	const summary = "History and device states may skip the first events after the takeover, and a change of partitions may be unfinished."
-	err := n.alerts.Raise(ctx, alert.Alert{Org: org, Rule: "cluster.unaligned", Subject: "history and device states", Summary: summary})
+	err := n.services.Alerts.Raise(ctx, alert.Alert{Org: org, Rule: "cluster.unaligned", Subject: "history and device states", Summary: summary})
 	if err != nil {
 		n.log.Error("cannot tell an organisation that its history and device states may skip events", "org", org, "err", err)
 	}
@@ -52,7 +52,7 @@ func watchStandby(ctx context.Context, status func() health.Cluster, raise func(
 }
 
 func (t *controlTerm) resolveStandbyAlerts(ctx context.Context) error {
-	return t.alerts.ResolveRule(ctx, "cluster.standby")
+	return t.services.Alerts.ResolveRule(ctx, "cluster.standby")
 }
 
 // alertOperator raises an alert in the server's first organisation. That may have
@@ -63,7 +63,7 @@ func (n *Node) alertOperator(ctx context.Context, a alert.Alert) {
 		return err
 	})
 	if err == nil {
-		err = n.alerts.Raise(ctx, a)
+		err = n.services.Alerts.Raise(ctx, a)
 	}
 	if err != nil {
 		n.log.Error("cannot raise an alert", "rule", a.Rule, "err", err)

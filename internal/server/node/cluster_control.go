@@ -15,9 +15,9 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/replica"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/operations/keys"
-	"github.com/keepmq/keepmq/internal/operations/partitioning"
 	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
 	"github.com/keepmq/keepmq/internal/server/config"
+	"github.com/keepmq/keepmq/internal/services"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -48,7 +48,7 @@ func (m *Member) leadControl(ctx context.Context, l *cluster.Leader) error {
 	n.folder, n.engine, n.httpsListener = m.folder, m.partitions, t.web
 	err := runSteps(ctx,
 		n.checkFolder, t.openReplicatedDatabase, n.unlock, n.openRegistry,
-		t.openStores, n.openOnStores, n.prepareServing, t.checkRollbackAtStart,
+		t.openStores, n.openServices, n.prepareServing, t.checkRollbackAtStart,
 		n.listenHTTPS, n.bootstrap,
 		func(ctx context.Context) error { return t.recoverFromPromotion(ctx, promotion) },
 	)
@@ -63,7 +63,7 @@ func (m *Member) leadControl(ctx context.Context, l *cluster.Leader) error {
 	n.addLoop("server certificates", func(ctx context.Context) { t.followNames(ctx, names) })
 	n.addLoop("the upgrade", t.noteUpgrade)
 	n.drained = t.offer()
-	m.latest.Store(n.latest)
+	m.latest.Store(n.services.Latest)
 	defer m.latest.Store(nil)
 	return n.run(ctx)
 }
@@ -121,7 +121,7 @@ func (t *controlTerm) checkRollbackAtStart(ctx context.Context) error {
 func (t *controlTerm) offer() (withdraw func()) {
 	l, hub := t.leader, t.fronts.hub
 	l.Audit, l.Differs = t.auditCluster, t.alertDifference
-	l.RolledBack = func(ctx context.Context) error { return t.backups.RecordRollback(ctx, time.Time{}) }
+	l.RolledBack = func(ctx context.Context) error { return t.services.Backups.RecordRollback(ctx, time.Time{}) }
 	acceptWeb := t.acceptWeb()
 	t.member.controlWeb.Store(t.web)
 	withdrawServices := l.Offer(map[string]cluster.Handler{
@@ -137,14 +137,20 @@ func (t *controlTerm) offer() (withdraw func()) {
 	}
 }
 
-func (t *controlTerm) status() health.Cluster       { return t.member.cluster.Status() }
-func (t *controlTerm) names() []string              { return t.member.cluster.Names() }
-func (t *controlTerm) groups() partitioning.Cluster { return t.member.cluster }
-func (t *controlTerm) HoldNodes() (func(), error)   { return t.leader.HoldMembers() }
-func (t *controlTerm) HasStandby() bool             { return t.member.cluster.HasStandby() }
+func (t *controlTerm) status() health.Cluster     { return t.member.cluster.Status() }
+func (t *controlTerm) names() []string            { return t.member.cluster.Names() }
+func (t *controlTerm) HoldNodes() (func(), error) { return t.leader.HoldMembers() }
+func (t *controlTerm) HasStandby() bool           { return t.member.cluster.HasStandby() }
 
-func (t *controlTerm) settle() func(context.Context) {
-	return func(ctx context.Context) { t.fronts.hub.Settle(ctx) }
+func (t *controlTerm) forServices() services.Cluster {
+	return services.Cluster{
+		Groups:        t.member.cluster,
+		Settle:        func(ctx context.Context) { t.fronts.hub.Settle(ctx) },
+		Recorders:     t.recordingLeaders(),
+		RouteWorkers:  t.dialWorkers(serviceRoutes),
+		LatestWorkers: t.dialWorkers(serviceLatest),
+		TwinWorkers:   t.dialWorkers(serviceTwins),
+	}
 }
 
 func (t *controlTerm) Nodes() (all []keys.Node) {

@@ -57,8 +57,8 @@ func (t *controlTerm) openPartitions(old *tsdb.Store) (tsdb.Database, error) {
 		},
 		Leading:     t.leader.Valid,
 		Stopping:    t.stopping,
-		Quota:       t.historyQuota,
-		MaxChannels: t.historyChannels,
+		Quota:       t.services.HistoryQuota,
+		MaxChannels: t.services.HistoryChannels,
 		Scratch:     t.folder.join(historyScratch),
 		Ring:        t.ring,
 		Log:         t.log,
@@ -75,7 +75,7 @@ func (t *controlTerm) recordingLeaders() *history.Leaders {
 	return &history.Leaders{
 		Store: t.series.(*partitioned.Database),
 		Dial:  t.dialWorkers(serviceRecorder),
-		Lend:  func(org auth.OrgID, mux *rpc.Mux) history.Lender { return t.alarms.Lend(org, mux) },
+		Lend:  func(org auth.OrgID, mux *rpc.Mux) history.Lender { return t.services.Alarms.Lend(org, mux) },
 	}
 }
 

@@ -47,7 +47,7 @@ func (t *controlTerm) recoverFromPromotion(ctx context.Context, p cluster.Promot
 	if !p.Pending {
 		return nil
 	}
-	if err := t.backups.RecordPromotion(ctx, p.Complete(), p.At); err != nil {
+	if err := t.services.Backups.RecordPromotion(ctx, p.Complete(), p.At); err != nil {
 		return errs.While("record the promotion", err)
 	}
 	return t.alignOrAlert(ctx, alignPatience)
@@ -134,7 +134,7 @@ func (n *Node) alignOrg(ctx context.Context, org auth.OrgID, loads []engine.Load
 	if err != nil {
 		return err
 	}
-	return errors.Join(n.history.Rewind(ctx, org, ends), n.twin.Rewind(ctx, org, ends))
+	return errors.Join(n.services.History.Rewind(ctx, org, ends), n.services.Twin.Rewind(ctx, org, ends))
 }
 
 // awaitMovedRecords gives the standby time to get the copies that a change of partitions has made, before the originals go.

@@ -21,7 +21,7 @@ func TestFailedAlignmentAlertsTheOwner(t *testing.T) {
 	h := startHalves(t)
 	n := h.control
 	alerted := func() bool {
-		alerts, err := n.alerts.Alerts(h.ctx, h.admin, n.first.Org.ID, "", "", 100)
+		alerts, err := n.services.Alerts.Alerts(h.ctx, h.admin, n.first.Org.ID, "", "", 100)
 		h.must(err)
 		return slices.ContainsFunc(alerts, func(a alert.Alert) bool { return a.Rule == "cluster.unaligned" })
 	}
@@ -30,7 +30,7 @@ func TestFailedAlignmentAlertsTheOwner(t *testing.T) {
 		t.Fatal("an aligned organisation got the alert")
 	}
 
-	failing := &Node{state: n.state, stores: n.stores, alerts: n.alerts}
+	failing := &Node{state: n.state, stores: n.stores, services: n.services}
 	failing.engine = partition.New(unreadableQueues{n.engine.Store})
 	h.must(failing.alignOrAlert(h.ctx, 0))
 	if !alerted() {

@@ -42,13 +42,13 @@ func (m *Member) hostWorkers(ctx context.Context, l *cluster.Leader, services ma
 	services[serviceTwins] = func(_ context.Context, _ uint64, nc net.Conn) { host.Serve(ctx, nc, twins.NewWorker()) }
 	services[serviceLatest] = func(_ context.Context, _ uint64, nc net.Conn) { host.Serve(ctx, nc, lastevent.NewWorker(m.partitions)) }
 	services[serviceRoutes] = func(_ context.Context, _ uint64, nc net.Conn) {
-		outlets, _, err := outletEnds(m.config)
+		ends, err := routeEnds(m.config)
 		if err != nil {
 			m.log.Error("cannot run routes on this node", "err", err)
 			return
 		}
-		routes := route.Ends{Engine: m.partitions, Guard: outlets.Guard}
-		leader := delivery.Leader{Engine: m.partitions, Log: m.log, Importers: []delivery.Importer{routes.Import, outlets.Import}}
+		routes := route.Ends{Engine: m.partitions, Guard: ends.Guard}
+		leader := delivery.Leader{Engine: m.partitions, Log: m.log, Importers: []delivery.Importer{routes.Import, ends.Import}}
 		host.Serve(ctx, nc, leader.NewWorker())
 	}
 	return func() {

@@ -154,8 +154,8 @@ func (s *state) saveAuditTail(ctx context.Context) error {
 	return nil
 }
 
-// tendFolder refills the reserve and saves the audit checkpoint until ctx ends.
-func (s *state) tendFolder(ctx context.Context) {
+// maintainFolder refills the reserve and saves the audit checkpoint until ctx ends.
+func (s *state) maintainFolder(ctx context.Context) {
 	const failure = "cannot save the audit checkpoint"
 	tend := func(ctx context.Context) error {
 		s.folder.reserve.Fill()

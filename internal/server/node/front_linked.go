@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 	"github.com/keepmq/keepmq/internal/operations/packettrace"
+	"github.com/keepmq/keepmq/internal/services"
 )
 
 // linkedDrainTime is how long a control with linked fronts waits for requests when it stops. No client is
@@ -32,10 +33,10 @@ type linkedFronts struct {
 	applied     func() uint64
 }
 
-func (f *linkedFronts) open(c broker.Config) (brokers, error) {
+func (f *linkedFronts) open(c broker.Config) (services.Brokers, error) {
 	n := f.n
 	f.hub = brokerlink.NewHub(brokerlink.HubConfig{
-		Broker: c, Superseded: n.noteSuperseded, VerifyClient: n.tls.verifyClient, Warn: n.warnings.Add, Settings: f.settings,
+		Broker: c, Superseded: n.services.NoteSuperseded, VerifyClient: n.tls.verifyClient, Warn: n.warnings.Add, Settings: f.settings,
 		Ring: n.ring, Leading: f.leading, Nearest: f.nearest, Replaceable: f.replaceable, CatchUp: n.registry.CatchUp(),
 		Applied: f.applied, Admitted: n.noteAdmitted, Preload: n.registry.Verifier.Preload,
 	})

@@ -9,6 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 	"github.com/keepmq/keepmq/internal/operations/packettrace"
+	"github.com/keepmq/keepmq/internal/services"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
@@ -20,7 +21,7 @@ type ownFront struct {
 	listener net.Listener
 }
 
-func (f *ownFront) open(c broker.Config) (_ brokers, err error) {
+func (f *ownFront) open(c broker.Config) (_ services.Brokers, err error) {
 	c.Engine = f.engine // which also follows the rights of absent clients
 	c.TLS = func() *tls.Config { return f.n.tls.forPort(&f.n.tls.mqttTickets, nil) }
 	f.broker, err = broker.New(c)

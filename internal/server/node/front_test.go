@@ -68,7 +68,7 @@ func startHalves(t *testing.T) *halves {
 	n.front, n.folder, n.engine = &h.fronts, f, partition.New(e.Store)
 	h.must(runSteps(ctx, n.openDatabase, n.unlock, n.openRegistry))
 	h.must(n.openSeries(n.seriesOptions()))
-	h.must(runSteps(ctx, n.openBlobs, n.openOnStores, n.prepareServing, n.listenHTTPS, n.bootstrap))
+	h.must(runSteps(ctx, n.openBlobs, n.openServices, n.prepareServing, n.listenHTTPS, n.bootstrap))
 	h.admin = iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: h.control.first.Administrator.ID}, Admin: true}
 	parts.Go(func() { _ = h.front.run(ctx) })
 	t.Cleanup(func() { parts.Wait(); h.must(errors.Join(e.Close(), f.close())) })
@@ -113,8 +113,8 @@ func (h *halves) dial(c client.Config) *client.Client {
 func (h *halves) awaitPresence(connected bool) {
 	h.Helper()
 	h.until("presence", func() bool {
-		h.must(h.control.presence.Write(h.ctx))
-		s, err := h.control.presence.State(h.ctx, h.admin, h.control.first.Org.ID, h.device(0).ClientID)
+		h.must(h.control.services.Presence.Write(h.ctx))
+		s, err := h.control.services.Presence.State(h.ctx, h.admin, h.control.first.Org.ID, h.device(0).ClientID)
 		return err == nil && s.Connected == connected
 	})
 }
@@ -123,7 +123,7 @@ func TestFrontReportsToControl(t *testing.T) {
 	t.Parallel()
 	h := startHalves(t)
 	n, ctx, org := h.control, h.ctx, h.control.first.Org.ID
-	traced, err := n.trace.Start(ctx, h.admin, org, packettrace.Choice{Address: "127.0.0.1", Minutes: 1})
+	traced, err := n.services.Traces.Start(ctx, h.admin, org, packettrace.Choice{Address: "127.0.0.1", Minutes: 1})
 	h.must(err)
 	for _, id := range []string{"d:other1:t:stranger", "d:" + string(org) + ":t:unknown"} {
 		c := h.device(n.MQTTPort())
@@ -141,7 +141,7 @@ func TestFrontReportsToControl(t *testing.T) {
 	})
 	var events string
 	h.until("the trace", func() bool {
-		r, err := n.trace.Read(ctx, h.admin, org, traced.ID, 0)
+		r, err := n.services.Traces.Read(ctx, h.admin, org, traced.ID, 0)
 		h.must(err)
 		defer r.Close()
 		events = fmt.Sprint(r.New())

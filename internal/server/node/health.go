@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/server/selfcheck"
+	"github.com/keepmq/keepmq/internal/services"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/sqlite"
 )
@@ -25,6 +27,7 @@ const (
 
 // controlHealth is what control adds to the health of its process, which in a cluster outlives it.
 type controlHealth struct {
+	monitor  *selfcheck.Monitor // of the whole process
 	reporter *selfcheck.Reporter
 	name     string                              // of this process; empty outside a cluster
 	others   atomic.Pointer[[]selfcheck.Process] // as checkPeers last found them
@@ -42,8 +45,7 @@ type peer struct {
 }
 
 // setPart states the health of a part that ends with control.
-func (n *Node) setPart(part string, s health.Status) {
-	c := &n.control
+func (c *controlHealth) setPart(part string, s health.Status) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ended {
@@ -53,24 +55,25 @@ func (n *Node) setPart(part string, s health.Status) {
 		c.parts = map[string]bool{}
 	}
 	c.parts[part] = true
-	n.health.Set(part, s)
+	c.monitor.Set(part, s)
 }
 
 // endParts removes control's parts from the health of its process.
-func (n *Node) endParts() {
-	c := &n.control
+func (c *controlHealth) endParts() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.ended = true
 	for part := range c.parts {
-		n.health.Remove(part)
+		c.monitor.Remove(part)
 	}
 }
 
-// openReporter builds what tells people of the server's own trouble.
-func (n *Node) openReporter() {
-	n.control.reporter = selfcheck.NewReporter(selfcheck.ReporterConfig{
-		Monitor: n.health, Alerts: n.alerts, Log: n.log, Processes: n.processes, Progress: n.progress,
+// openReporter builds the reporter, which turns the server's own trouble into alerts.
+func (c *controlHealth) openReporter(monitor *selfcheck.Monitor, s *services.Set, log *slog.Logger) {
+	c.monitor = monitor
+	c.reporter = selfcheck.NewReporter(selfcheck.ReporterConfig{
+		Monitor: monitor, Alerts: s.Alerts, Log: log, Processes: c.processes,
+		Progress: func() map[auth.OrgID]selfcheck.Progress { return progressOf(s) },
 	})
 }
 
@@ -101,7 +104,7 @@ func (n *Node) keepChecking(ctx context.Context) {
 	var peers sync.WaitGroup // they must not wait for a store, which may be with one that is down
 	defer peers.Wait()
 	if n.control.peers != nil {
-		peers.Go(func() { background.Every(ctx, checkEvery, func() { n.checkPeers(ctx) }) })
+		peers.Go(func() { background.Every(ctx, checkEvery, func() { n.control.checkPeers(ctx) }) })
 	}
 	background.Every(ctx, checkEvery, func() { n.checkStores(ctx) })
 }
@@ -110,24 +113,24 @@ func (n *Node) keepChecking(ctx context.Context) {
 func (n *Node) checkStores(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout) // a caller who gives up is no trouble of the database
 	defer cancel()
-	n.setPart("database", n.databaseStatus(ctx))
+	n.control.setPart("database", databaseStatus(ctx, n.db))
 	messaging := health.Status{Kind: health.Store, State: health.Working}
 	if err := n.front.ready(); err != nil {
 		messaging.State, messaging.Unready = health.Waiting, true
 		messaging.Reason, messaging.Cause = "messages cannot be stored or delivered", err.Error()
 		messaging.Remedy = "check the other processes, and their disks"
 	}
-	n.setPart("messaging", messaging)
+	n.control.setPart("messaging", messaging)
 }
 
-func (n *Node) databaseStatus(ctx context.Context) health.Status {
-	if file, isFile := n.db.(*sqlite.DB); isFile {
+func databaseStatus(ctx context.Context, db store.DB) health.Status {
+	if file, isFile := db.(*sqlite.DB); isFile {
 		if err := file.CheckWrites(ctx); err != nil {
 			return health.Status{Kind: health.Store, State: health.Failed, Unready: true,
 				Reason: "the database cannot be written", Cause: err.Error(), Remedy: "check the disk, and the kernel's log"}
 		}
 	}
-	if _, err := store.Value[int](store.ForAll(ctx), n.db, `SELECT 1`); err != nil {
+	if _, err := store.Value[int](store.ForAll(ctx), db, `SELECT 1`); err != nil {
 		return health.Status{Kind: health.Store, State: health.Waiting, Unready: true,
 			Reason: "the database does not answer", Cause: err.Error(), Remedy: "check the database, and the way to it"}
 	}
@@ -135,48 +138,48 @@ func (n *Node) databaseStatus(ctx context.Context) health.Status {
 }
 
 // checkPeers updates what is known of the other processes. Of one that is down, the trouble that outlasts a restart stays.
-func (n *Node) checkPeers(ctx context.Context) {
+func (c *controlHealth) checkPeers(ctx context.Context) {
 	earlier := map[string][]health.Report{}
-	if known := n.control.others.Load(); known != nil {
+	if known := c.others.Load(); known != nil {
 		for _, p := range *known {
 			earlier[p.Name] = p.Trouble
 		}
 	}
 	var others []selfcheck.Process
-	for _, p := range n.control.peers(ctx) {
+	for _, p := range c.peers(ctx) {
 		status := health.Status{Kind: health.Peer, State: health.Working}
 		if p.down != nil {
 			status.State, status.Reason, status.Cause = health.Waiting, p.Name+" does not answer", p.down.Error()
 			status.Remedy = "start it, and check its network"
 			p.Trouble = slices.DeleteFunc(slices.Clone(earlier[p.Name]), func(r health.Report) bool { return r.Kind != health.Disk })
 		}
-		n.setPart(p.Name, status)
+		c.setPart(p.Name, status)
 		others = append(others, p.Process)
 		delete(earlier, p.Name)
 	}
 	for removed := range earlier {
-		n.health.Remove(removed)
+		c.monitor.Remove(removed)
 	}
-	n.control.others.Store(&others)
+	c.others.Store(&others)
 }
 
 // processes returns the trouble of the whole installation.
-func (n *Node) processes() []selfcheck.Process {
-	all := []selfcheck.Process{{Name: n.control.name, Trouble: n.health.Trouble()}}
-	if others := n.control.others.Load(); others != nil {
+func (c *controlHealth) processes() []selfcheck.Process {
+	all := []selfcheck.Process{{Name: c.name, Trouble: c.monitor.Trouble()}}
+	if others := c.others.Load(); others != nil {
 		all = append(all, *others...)
 	}
 	return all
 }
 
-// progress is ReporterConfig.Progress.
-func (n *Node) progress() map[auth.OrgID]selfcheck.Progress {
+// progressOf returns how far the history and the alarms of each organisation have got.
+func progressOf(s *services.Set) map[auth.OrgID]selfcheck.Progress {
 	all := map[auth.OrgID]selfcheck.Progress{}
-	recorded := n.history.PollAll()
+	recorded := s.History.PollAll()
 	for org, through := range recorded {
 		all[org] = selfcheck.Progress{Through: time.UnixMilli(through)}
 	}
-	for org, judged := range n.alarms.Ticked() {
+	for org, judged := range s.Alarms.Ticked() {
 		if through, records := recorded[org]; records {
 			judged = min(judged, through)
 		}
@@ -185,13 +188,13 @@ func (n *Node) progress() map[auth.OrgID]selfcheck.Progress {
 	return all
 }
 
-// banner returns what the console says on every page: to an administrator all trouble, and to a member that of the organisation.
-func (n *Node) banner(a iam.Actor, org auth.OrgID) []string {
-	sentences := n.control.reporter.Concerning(org)
+// banner returns the warnings for every page of the console: all trouble for an administrator, and the organisation's for a member.
+func (c *controlHealth) banner(a iam.Actor, org auth.OrgID) []string {
+	sentences := c.reporter.Concerning(org)
 	if !a.Admin {
 		return sentences
 	}
-	for _, p := range n.processes() {
+	for _, p := range c.processes() {
 		sentences = append(sentences, p.Sentences()...)
 	}
 	return sentences

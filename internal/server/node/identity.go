@@ -58,7 +58,7 @@ func openIdentity(ctx context.Context, n *Node) error {
 	return runSteps(ctx,
 		id.findPeers, n.openFolder, id.listenForRoles, n.checkFolder,
 		openDatabase, id.pairWithCA, n.openRegistry,
-		id.openStores, n.openOnStores, n.prepareServing, n.checkRollback,
+		id.openStores, n.openServices, n.prepareServing, n.checkRollback,
 		n.listenHTTPS, id.linkRoles,
 		n.bootstrap, n.reissueCodes,
 	)
@@ -95,8 +95,8 @@ func (id *identity) openStores(ctx context.Context) error {
 	id.onClose(messages.Close)
 	id.engine = partition.New(messages)
 	if p := id.peers[config.RoleHistory]; p != nil {
-		readings := partitioned.NewRoleClient(p.Dialer(linkSeries), id.ring, id.historyQuota)
-		readings.MaxChannels = id.historyChannels
+		readings := partitioned.NewRoleClient(p.Dialer(linkSeries), id.ring, id.services.HistoryQuota)
+		readings.MaxChannels = id.services.HistoryChannels
 		id.useSeries(readings)
 	} else if err := id.openSeries(id.seriesOptions()); err != nil {
 		return err

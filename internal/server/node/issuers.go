@@ -43,7 +43,7 @@ func (n *Node) fetchKeys(c *registry.Config) error {
 		return document, err
 	}
 	c.KeysMissing = func(org auth.OrgID, issuer string) {
-		n.alerts.Note(alert.Fact{Kind: alert.KeysMissing, Org: org, Who: "issuer:" + issuer})
+		n.services.Alerts.Note(alert.Fact{Kind: alert.KeysMissing, Org: org, Who: "issuer:" + issuer})
 	}
 	return nil
 }

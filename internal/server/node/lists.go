@@ -24,7 +24,7 @@ func (n *Node) fetchLists(c *registry.Config) error {
 	c.Ask = func(ctx context.Context, url string, request []byte) ([]byte, error) {
 		return client.Ask(ctx, url, safehttp.Question{Type: "application/ocsp-request", Body: request}, ocsp.MaxAnswer)
 	}
-	c.ListMissing = func(m iamauthorities.MissingList) { n.alerts.NoteMissingList(m) }
+	c.ListMissing = func(m iamauthorities.MissingList) { n.services.Alerts.NoteMissingList(m) }
 	return nil
 }
 

@@ -31,7 +31,7 @@ func (n *Node) connectLoginServices(c *registry.Config) error {
 		HTTP:      func(roots *x509.CertPool) *http.Client { return webhook.HTTP(guard, roots) },
 		CheckHost: func(u *url.URL) error { return route.CheckHosts(guard, u) },
 		Failed: func(org auth.OrgID, service string) {
-			n.alerts.Note(alert.Fact{Kind: alert.LoginServiceFailed, Org: org, Who: "login-service:" + service})
+			n.services.Alerts.Note(alert.Fact{Kind: alert.LoginServiceFailed, Org: org, Who: "login-service:" + service})
 		},
 		Queued: (&externalSessions{node: n}).holdMessages,
 	}

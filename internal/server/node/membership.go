@@ -4,26 +4,18 @@ import (
 	"context"
 
 	"github.com/keepmq/keepmq/internal/cluster/health"
-	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/iam/rightslog"
 	"github.com/keepmq/keepmq/internal/operations/keys"
-	"github.com/keepmq/keepmq/internal/operations/partitioning"
-	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/services"
 )
 
-// membership is what control's services need to know of a cluster: a controlTerm, or noCluster.
-// The services take nil to mean that there is no cluster.
+// membership is control's view of its cluster: a controlTerm, or noCluster.
 type membership interface {
 	keyHolders
 	status() health.Cluster
 	// names returns the names and addresses of all nodes, for the server certificate.
 	names() []string
-	groups() partitioning.Cluster
-	// dialWorkers returns the way to a service's workers on the leaders of partitions.
-	dialWorkers(service string) worklink.Dial
-	recordingLeaders() *history.Leaders
-	// settle returns a function that waits for the connections that have outlived the previous control.
-	settle() func(context.Context)
+	forServices() services.Cluster
 	// openRightsLog returns the log of changes of rights. Separate roles have none,
 	// because their database can be changed offline between two runs of identity.
 	openRightsLog(context.Context) *rightslog.Log
@@ -47,8 +39,5 @@ func (noCluster) HasStandby() bool                             { return false }
 func (noCluster) AwaitStandby(context.Context) error           { return nil }
 func (noCluster) status() health.Cluster                       { return health.Cluster{} }
 func (noCluster) names() []string                              { return nil }
-func (noCluster) groups() partitioning.Cluster                 { return nil }
-func (noCluster) dialWorkers(string) worklink.Dial             { return nil }
-func (noCluster) recordingLeaders() *history.Leaders           { return nil }
-func (noCluster) settle() func(context.Context)                { return nil }
+func (noCluster) forServices() services.Cluster                { return services.Cluster{} }
 func (noCluster) openRightsLog(context.Context) *rightslog.Log { return nil }

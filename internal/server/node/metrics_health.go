@@ -13,7 +13,7 @@ import (
 // readHealth fills in the part of a moment that is about the server's health.
 func (n *Node) readHealth(ctx context.Context, m *moment) {
 	n.health.Probe()
-	for _, p := range n.processes() {
+	for _, p := range n.control.processes() {
 		m.trouble = append(m.trouble, p.Trouble...)
 	}
 	if free, err := system.FreeBytes(n.folder.path); err == nil { // not every file system can tell
@@ -25,13 +25,13 @@ func (n *Node) readHealth(ctx context.Context, m *moment) {
 		}
 		m.freeBytes = []uint64{uint64(least)}
 	}
-	if times, err := n.backups.LastBackups(ctx); err == nil { // otherwise the database is reported
+	if times, err := n.services.Backups.LastBackups(ctx); err == nil { // otherwise the database is reported
 		m.lastBackup = []uint64{0}
 		if len(times) > 0 {
 			m.lastBackup[0] = uint64(max(slices.MinFunc(times, time.Time.Compare).Unix(), 0))
 		}
 	}
-	sent, failed := n.post.Mail.Attempts()
+	sent, failed := n.services.Post.Mail.Attempts()
 	m.mailResults = []uint64{sent, failed}
 }
 

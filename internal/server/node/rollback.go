@@ -25,7 +25,7 @@ const (
 
 // checkRollback refuses to start a server that has gone back in time, unless its operator has accepted that.
 func (n *Node) checkRollback(ctx context.Context) error {
-	found, err := n.backups.FindRollback(ctx)
+	found, err := n.services.Backups.FindRollback(ctx)
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (n *Node) acceptRollback(ctx context.Context, complete time.Time, evidence 
 			return err
 		}
 	}
-	return n.backups.RecordRollback(ctx, complete)
+	return n.services.Backups.RecordRollback(ctx, complete)
 }
 
 // stamp returns the number in stampFile, or 0.

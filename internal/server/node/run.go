@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/base/health"
 )
@@ -40,38 +39,8 @@ func (n *Node) addCommonWork() {
 		{"health checks", n.control.reporter.Run},
 		{"server certificates", n.tls.keepCertificate},
 		{"server certificates", n.tls.certificates.Run},
-		{"limits", n.watchLimits},
-		{"homes", n.homes.Run},
-		{"device management", n.manage.Run},
 		{"services", n.services.Run}, // it names each
-		{"bridges", n.bridges.Run},
-		{"presence", n.presence.Run},
-		{"usage", n.usageLog.Run},
-		{"connection events", n.monitor.Run},
-		{"device jobs", n.fleet.Run},
-		{"latest events", n.latest.Run},
-		{"device state", n.twin.Run},
-		{"traces", n.trace.Run},
-		{"refusals", n.registry.Refusals.KeepRefusals},
-		{"credentials", n.registry.Credentials.KeepUses},
-		{"token issuers", n.registry.Credentials.KeepKeys},
-		{"login services", n.registry.Logins.Run},
-		{"revocation lists", n.registry.Authorities.KeepLists},
-		{"revocation lists", n.registry.Authorities.KeepStatuses},
-		{"locks", n.registry.Locks.EndLocks},
-		{"alerts", n.alerts.WatchCertificates},
-		{"alerts", n.alerts.WatchMemberships},
-		{"alerts", n.alerts.Run},
-		{"alerts", n.resolveAlerts},
-		{"alerts", func(ctx context.Context) { n.alerts.Watch(ctx, n.broker.Traffic) }},
-		{"e-mail", n.post.Run},
-		{"e-mail", n.registry.People.AnswerForgotten},
-		{"the data folder", n.tendFolder},
-		{"backups", n.backups.Run},
-		{"queues", n.queues.Warn},
-		{"queues", n.queues.FollowPolicy},
-		{"the activity log", n.activity.Run},
-		{"the activity log", n.keepEvidence},
+		{"the data folder", n.maintainFolder},
 		{"encryption", n.keepSealing},
 		{"the audit log", n.keepAudit},
 	}...)
@@ -95,15 +64,12 @@ func (n *Node) Run(ctx context.Context) error { return runWatched(ctx, n.health,
 func (n *Node) run(ctx context.Context) error {
 	ctx, stop := context.WithCancelCause(health.NewContext(ctx, &n.health.Tracker))
 	defer stop(nil)
-	defer n.endParts()
+	defer n.control.endParts()
 	var parts sync.WaitGroup
 	// History and routes go on until the clients have gone.
 	consuming, stopConsuming := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopConsuming()
-	n.services.Deliveries.StopAfter(consuming.Done())
-	n.history.Start(ctx)
-	parts.Go(func() { n.history.Run(health.Named(consuming, "the history")) })
-	parts.Go(func() { n.alarms.Run(health.Named(consuming, "alarms")) })
+	n.services.StartConsumers(ctx, consuming, &parts)
 	n.addCommonWork()
 	for _, l := range n.loops {
 		parts.Go(func() { l.run(health.Named(ctx, l.part)) })
@@ -125,27 +91,6 @@ func (n *Node) run(ctx context.Context) error {
 	err := errors.Join(cause, n.front.drain(ctx, stopConsuming))
 	n.drained()
 	parts.Wait()
-	n.writeLast(ctx)
+	n.services.Flush(ctx)
 	return errors.Join(err, n.Close())
-}
-
-// writeLast stores what the parts still hold in memory after the last client has gone.
-func (n *Node) writeLast(ctx context.Context) {
-	last, stopLast := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
-	defer stopLast()
-	var writing sync.WaitGroup // together, so that a large fleet's reports leave time for the others
-	for failure, write := range map[string]func(context.Context) error{
-		"cannot store when tokens were last used":     n.registry.Credentials.StoreUses,
-		"cannot store the last disconnects and usage": n.presence.Close,
-		"cannot store the last minute's usage":        n.usageLog.Close,
-		"cannot write the end of the activity log":    n.activity.Write,
-		"cannot store the latest events":              n.latest.Write,
-	} {
-		writing.Go(func() {
-			if err := write(last); err != nil {
-				n.log.Error(failure, "err", err)
-			}
-		})
-	}
-	writing.Wait()
 }

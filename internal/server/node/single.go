@@ -37,7 +37,7 @@ func openSingle(ctx context.Context, n *Node) error {
 // openOffline loads all that is stored, and opens no port.
 func (s *single) openOffline(ctx context.Context) error {
 	openDatabase := func(ctx context.Context) error { return s.openOwnDatabase(ctx, nil) }
-	return runSteps(ctx, s.openFolder, s.checkFolder, openDatabase, s.openRegistry, s.openStores, s.openOnStores)
+	return runSteps(ctx, s.openFolder, s.checkFolder, openDatabase, s.openRegistry, s.openStores, s.openServices)
 }
 
 func (s *single) openStores(ctx context.Context) (err error) {

@@ -48,15 +48,8 @@ func (n *Node) closeSpans() error {
 	return nil
 }
 
-// answered returns what tells how long a CONNECT took, if somebody wants to know.
-func (n *Node) answered() func(broker.Disconnect, time.Time) {
-	if n.spans == nil {
-		return nil
-	}
-	return n.noteAnswered
-}
-
-func (n *Node) noteAnswered(d broker.Disconnect, began time.Time) {
+// recordConnectSpan records how long a CONNECT took.
+func (n *Node) recordConnectSpan(d broker.Disconnect, began time.Time) {
 	c := tracing.Connect{Began: began, Version: d.Protocol.String(), Over: "tls", Code: byte(d.Code), CodeName: d.Code.String()}
 	if d.WebSocket {
 		c.Over = "websocket"

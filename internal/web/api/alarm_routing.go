@@ -14,10 +14,10 @@ import (
 func (s *server) alarmRoutingRoutes(r router) {
 	get(r, "/orgs/{org}/alarm-rules/{name}/explain", "explain-alarm", "Show who would be told of an alarm now, and why", s.explainAlarm)
 	get(r, "/orgs/{org}/alarms/{id}/notifications", "list-alarm-notifications", "List who was told of an alarm, oldest first",
-		byID[InAlarm](s.alarms.Notifications, listOf(same[alarm.Notification])))
-	get(r, "/orgs/{org}/mutes", "list-mutes", "List the mutes that have not ended", byOrg(s.alarms.Mutes, listOf(same[alarm.Mute])))
+		byID[InAlarm](s.Alarms.Notifications, listOf(same[alarm.Notification])))
+	get(r, "/orgs/{org}/mutes", "list-mutes", "List the mutes that have not ended", byOrg(s.Alarms.Mutes, listOf(same[alarm.Mute])))
 	create(r, "/orgs/{org}/mutes", "create-mute", "Mute the alarms of a device, a group or a rule", s.createMute)
-	remove(r, "/orgs/{org}/mutes/{id}", "delete-mute", "End a mute early", doByID[InAlarm](s.alarms.Unmute))
+	remove(r, "/orgs/{org}/mutes/{id}", "delete-mute", "End a mute early", doByID[InAlarm](s.Alarms.Unmute))
 }
 
 // EscalationStep tells a contact of an alarm that nobody has acknowledged.
@@ -49,7 +49,7 @@ func (s *server) explainAlarm(ctx context.Context, actor iam.Actor, in *struct {
 	InAlarmRule
 	Device string `query:"device" required:"true" minLength:"1" maxLength:"1024" doc:"TYPE:ID, or a topic."`
 }) (*body[AlarmExplanation], error) {
-	x, err := s.alarms.Explain(ctx, actor, in.org(), in.Name, in.Device)
+	x, err := s.Alarms.Explain(ctx, actor, in.org(), in.Name, in.Device)
 	return reply(AlarmExplanation(x), err, same)
 }
 
@@ -71,6 +71,6 @@ func (s *server) createMute(ctx context.Context, actor iam.Actor, in *inOrgBody[
 		}
 		b.Until = time.Now().Add(time.Duration(b.For) * time.Second)
 	}
-	m, err := s.alarms.Mute(ctx, actor, in.org(), alarm.Mute{Rule: b.Rule, Source: b.Device, Group: b.Group, Until: b.Until, Comment: b.Comment})
+	m, err := s.Alarms.Mute(ctx, actor, in.org(), alarm.Mute{Rule: b.Rule, Source: b.Device, Group: b.Group, Until: b.Until, Comment: b.Comment})
 	return reply(m, err, same)
 }

@@ -14,15 +14,15 @@ import (
 )
 
 func (s *server) alarmRoutes(r router) {
-	get(r, "/orgs/{org}/alarm-rules", "list-alarm-rules", "List alarm rules", byOrg(s.alarms.Rules, listOf(alarmRuleOf)))
+	get(r, "/orgs/{org}/alarm-rules", "list-alarm-rules", "List alarm rules", byOrg(s.Alarms.Rules, listOf(alarmRuleOf)))
 	create(r, "/orgs/{org}/alarm-rules", "create-alarm-rule", "Create an alarm rule", s.createAlarmRule)
 	update(r, "/orgs/{org}/alarm-rules/{name}", "update-alarm-rule", "Change an alarm rule", s.updateAlarmRule)
 	replace(r, "/orgs/{org}/alarm-rules/{name}", "put-alarm-rule", "Replace all settings of an alarm rule, except its name", s.putAlarmRule)
 	remove(r, "/orgs/{org}/alarm-rules/{name}", "delete-alarm-rule", "Delete an alarm rule, and clear its alarms",
-		doByID[InAlarmRule](s.alarms.Delete))
+		doByID[InAlarmRule](s.Alarms.Delete))
 	get(r, "/orgs/{org}/alarms", "list-alarms", "List alarms, active ones first", s.listAlarms)
 	get(r, "/orgs/{org}/alarm-export", "export-alarms", "Export the list of alarms as CSV for a spreadsheet", s.exportAlarms)
-	get(r, "/orgs/{org}/alarms/{id}", "get-alarm", "Show an alarm", byID[InAlarm](s.alarms.Get, same[alarm.Alarm]))
+	get(r, "/orgs/{org}/alarms/{id}", "get-alarm", "Show an alarm", byID[InAlarm](s.Alarms.Get, same[alarm.Alarm]))
 	act(r, "/orgs/{org}/alarms/{id}/acknowledge", "acknowledge-alarm", "Acknowledge an alarm", s.acknowledgeAlarm)
 	act(r, "/orgs/{org}/alarms/acknowledge", "acknowledge-alarms", "Acknowledge all active alarms of a rule", s.acknowledgeAlarms)
 	act(r, "/orgs/{org}/alarms/acknowledge/preview", "preview-acknowledgement", "Count the alarms that would be acknowledged", s.previewAcknowledgement)
@@ -71,7 +71,7 @@ func (b AlarmRule) value() alarm.Rule {
 }
 
 func (s *server) createAlarmRule(ctx context.Context, actor iam.Actor, in *inOrgBody[AlarmRule]) (*body[AlarmRule], error) {
-	r, err := s.alarms.Create(ctx, actor, in.org(), in.Body.value())
+	r, err := s.Alarms.Create(ctx, actor, in.org(), in.Body.value())
 	return reply(r, err, alarmRuleOf)
 }
 
@@ -79,7 +79,7 @@ func (s *server) putAlarmRule(ctx context.Context, actor iam.Actor, in *struct {
 	InAlarmRule
 	Body AlarmRule
 }) (*body[AlarmRule], error) {
-	r, err := s.alarms.Update(ctx, actor, in.org(), in.Name, func(r *alarm.Rule) { *r = in.Body.value() })
+	r, err := s.Alarms.Update(ctx, actor, in.org(), in.Name, func(r *alarm.Rule) { *r = in.Body.value() })
 	return reply(r, err, alarmRuleOf)
 }
 
@@ -175,7 +175,7 @@ func (s *server) updateAlarmRule(ctx context.Context, actor iam.Actor, in *struc
 	InAlarmRule
 	Body AlarmRuleChange
 }) (*body[AlarmRule], error) {
-	r, err := s.alarms.Update(ctx, actor, in.org(), in.Name, in.Body.apply)
+	r, err := s.Alarms.Update(ctx, actor, in.org(), in.Name, in.Body.apply)
 	return reply(r, err, alarmRuleOf)
 }
 
@@ -192,9 +192,9 @@ func (s *server) listAlarms(ctx context.Context, actor iam.Actor, in *struct {
 	if in.Device != "" {
 		f.Sources = []string{in.Device}
 	}
-	all, next, err := s.alarms.List(ctx, actor, in.org(), f, iam.Page{Limit: in.Limit, After: in.After})
+	all, next, err := s.Alarms.List(ctx, actor, in.org(), f, iam.Page{Limit: in.Limit, After: in.After})
 	if len(all) > 0 {
-		s.alarms.AddInputs(ctx, actor, in.org(), all)
+		s.Alarms.AddInputs(ctx, actor, in.org(), all)
 	}
 	return replyPage(all, next, err, same)
 }
@@ -216,7 +216,7 @@ func (s *server) acknowledgeAlarm(ctx context.Context, actor iam.Actor, in *stru
 	InAlarm
 	Body AlarmComment
 }) (*body[alarm.Alarm], error) {
-	a, err := s.alarms.Acknowledge(ctx, actor, in.org(), in.ID, in.Body.Comment)
+	a, err := s.Alarms.Acknowledge(ctx, actor, in.org(), in.ID, in.Body.Comment)
 	return &body[alarm.Alarm]{Body: a}, err
 }
 
@@ -247,11 +247,11 @@ func (s *server) previewAcknowledgement(ctx context.Context, actor iam.Actor, in
 	}
 	x := in.Body.value()
 	x.Preview = new(devices.Sample)
-	_, _, err := s.alarms.AcknowledgeAll(ctx, actor, in.org(), x)
+	_, _, err := s.Alarms.AcknowledgeAll(ctx, actor, in.org(), x)
 	return reply(DeviceSample(*x.Preview), err, same)
 }
 
 func (s *server) acknowledgeAlarms(ctx context.Context, actor iam.Actor, in *inOrgBody[AlarmSelection]) (*body[AlarmsAcknowledged], error) {
-	count, next, err := s.alarms.AcknowledgeAll(ctx, actor, in.org(), in.Body.value())
+	count, next, err := s.Alarms.AcknowledgeAll(ctx, actor, in.org(), in.Body.value())
 	return &body[AlarmsAcknowledged]{Body: AlarmsAcknowledged{Count: count, Next: next}}, err
 }

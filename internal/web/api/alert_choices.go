@@ -9,7 +9,7 @@ import (
 
 func (s *server) alertChoiceRoutes(r router) {
 	get(r, "/me/alerts", "list-alert-choices", "Show which alerts the caller gets by e-mail",
-		byCaller(s.alerts.Choices, listOf(choiceOf)))
+		byCaller(s.Alerts.Choices, listOf(choiceOf)))
 	replace(r, "/me/alerts/{org}", "put-alert-choice", "Choose which alerts the caller gets by e-mail", s.putAlertChoice)
 }
 
@@ -35,16 +35,16 @@ func choiceOf(c alert.Choice) OrgAlertChoice {
 
 func (s *server) putAlertChoice(ctx context.Context, actor iam.Actor, in *inOrgBody[AlertChoice]) (*body[OrgAlertChoice], error) {
 	c := alert.Choice{Org: in.org(), Severity: alert.Severity(in.Body.Severity), Often: in.Body.Often, Gets: in.Body.Gets, Hours: in.Body.Hours}
-	if err := s.alerts.Choose(ctx, actor, c); err != nil {
+	if err := s.Alerts.Choose(ctx, actor, c); err != nil {
 		return nil, err
 	}
 	if c.Often != alert.Never {
-		warning, err := s.alerts.MailWarning(ctx, actor, c.Org)
+		warning, err := s.Alerts.MailWarning(ctx, actor, c.Org)
 		if err != nil {
 			return nil, err
 		}
 		c.Warning = warning
-		stored, err := s.alerts.Choices(ctx, actor)
+		stored, err := s.Alerts.Choices(ctx, actor)
 		if err != nil {
 			return nil, err
 		}

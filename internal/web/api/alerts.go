@@ -13,20 +13,20 @@ func (s *server) alertRoutes(r router) {
 	get(r, "/orgs/{org}/alerts", "list-alerts", "List alerts, newest first", s.listAlerts)
 	update(r, "/orgs/{org}/alerts/{id}", "update-alert", "Acknowledge, resolve or reopen an alert", s.updateAlert)
 	single(r, "/orgs/{org}/alert-emails", "get-alert-emails", "Show the e-mail addresses that get alerts",
-		byOrg(s.alerts.Emails, alertEmailsOf))
+		byOrg(s.Alerts.Emails, alertEmailsOf))
 	replace(r, "/orgs/{org}/alert-emails", "put-alert-emails", "Replace the e-mail recipients of alerts", s.putAlertEmails)
 	get(r, "/orgs/{org}/webhooks", "list-webhooks", "List the webhooks that alerts are sent to",
-		byOrg(s.alerts.AllWebhooks, listOf(webhookOf)))
+		byOrg(s.Alerts.AllWebhooks, listOf(webhookOf)))
 	create(r, "/orgs/{org}/webhooks", "create-webhook", "Create a webhook; its secret is shown once", s.createWebhook)
 	update(r, "/orgs/{org}/webhooks/{id}", "update-webhook", "Change, disable or enable a webhook", s.updateWebhook)
 	remove(r, "/orgs/{org}/webhooks/{id}", "delete-webhook", "Delete a webhook and its pending deliveries",
-		doByID[InOrgItem](s.alerts.DeleteWebhook))
+		doByID[InOrgItem](s.Alerts.DeleteWebhook))
 	get(r, "/orgs/{org}/webhooks/{id}/deliveries", "list-deliveries", "List a webhook's deliveries, newest first", s.listDeliveries)
 	get(r, "/orgs/{org}/webhooks/{id}/deliveries/{delivery}", "get-delivery", "Show a delivery and the response to each attempt", s.getDelivery)
 	act(r, "/orgs/{org}/webhooks/{id}/deliveries/{delivery}/resend", "resend-delivery", "Resend a webhook delivery", s.resendDelivery)
-	act(r, "/orgs/{org}/webhooks/{id}/test", "test-webhook", "Send a test to a webhook", byID[InOrgItem](s.alerts.Test, deliveryOf))
+	act(r, "/orgs/{org}/webhooks/{id}/test", "test-webhook", "Send a test to a webhook", byID[InOrgItem](s.Alerts.Test, deliveryOf))
 	act(r, "/orgs/{org}/webhooks/{id}/secret", "rotate-webhook-secret", "Rotate a webhook's secret; both secrets sign for a day",
-		byID[InOrgItem](s.alerts.RotateSecret, webhookSecretOf))
+		byID[InOrgItem](s.Alerts.RotateSecret, webhookSecretOf))
 }
 
 // Alert says that something is unusual.
@@ -64,7 +64,7 @@ func (s *server) listAlerts(ctx context.Context, actor iam.Actor, in *struct {
 	InPage
 	State string `query:"state" enum:"open,acknowledged,resolved" doc:"Only alerts in this state."`
 }) (*body[list[Alert]], error) {
-	all, err := s.alerts.Alerts(ctx, actor, in.org(), in.State, in.After, in.Limit)
+	all, err := s.Alerts.Alerts(ctx, actor, in.org(), in.State, in.After, in.Limit)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func (s *server) updateAlert(ctx context.Context, actor iam.Actor, in *struct {
 		State string `json:"state" enum:"open,acknowledged,resolved"`
 	}
 }) (*body[Alert], error) {
-	a, err := s.alerts.SetState(ctx, actor, in.org(), in.ID, in.Body.State)
+	a, err := s.Alerts.SetState(ctx, actor, in.org(), in.ID, in.Body.State)
 	return reply(a, err, alertOf)
 }
 
@@ -93,7 +93,7 @@ func alertEmailsOf(l alert.EmailList) AlertEmails {
 }
 
 func (s *server) putAlertEmails(ctx context.Context, actor iam.Actor, in *inOrgBody[AlertEmails]) (*body[AlertEmails], error) {
-	list, err := s.alerts.SetEmails(ctx, actor, in.org(), in.Body.Emails)
+	list, err := s.Alerts.SetEmails(ctx, actor, in.org(), in.Body.Emails)
 	return reply(list, err, alertEmailsOf)
 }
 
@@ -142,7 +142,7 @@ func (s *server) createWebhook(ctx context.Context, actor iam.Actor, in *struct 
 		Format: in.Body.Format, SkipCleared: in.Body.SkipCleared, Disabled: in.Body.Disabled}
 	in.Body.Choice.apply(&h)
 	s.registry.Devices.WarnOfCondition(ctx, actor, in.org(), h.Where)
-	h, plain, err := s.alerts.CreateWebhook(ctx, actor, h)
+	h, plain, err := s.Alerts.CreateWebhook(ctx, actor, h)
 	if err != nil {
 		return nil, err
 	}
@@ -164,7 +164,7 @@ func (s *server) updateWebhook(ctx context.Context, actor iam.Actor, in *struct 
 		SkipCleared *bool   `json:"skip_cleared,omitempty" doc:"Send nothing when an alarm or another condition ends."`
 	}
 }) (*body[Webhook], error) {
-	h, err := s.alerts.UpdateWebhook(ctx, actor, in.org(), in.ID, alert.WebhookChange(in.Body))
+	h, err := s.Alerts.UpdateWebhook(ctx, actor, in.org(), in.ID, alert.WebhookChange(in.Body))
 	return reply(h, err, webhookOf)
 }
 
@@ -201,7 +201,7 @@ func (s *server) listDeliveries(ctx context.Context, actor iam.Actor, in *struct
 	InOrgItem
 	InPage
 }) (*body[list[Delivery]], error) {
-	all, err := s.alerts.Deliveries(ctx, actor, in.org(), in.ID, in.After, in.Limit)
+	all, err := s.Alerts.Deliveries(ctx, actor, in.org(), in.ID, in.After, in.Limit)
 	if err != nil {
 		return nil, err
 	}
@@ -231,7 +231,7 @@ type Attempt struct {
 }
 
 func (s *server) getDelivery(ctx context.Context, actor iam.Actor, in *InDelivery) (*body[Sent], error) {
-	d, err := s.alerts.OneDelivery(ctx, actor, in.org(), in.ID, in.Delivery)
+	d, err := s.Alerts.OneDelivery(ctx, actor, in.org(), in.ID, in.Delivery)
 	if err != nil {
 		return nil, err
 	}
@@ -243,7 +243,7 @@ func (s *server) getDelivery(ctx context.Context, actor iam.Actor, in *InDeliver
 }
 
 func (s *server) resendDelivery(ctx context.Context, actor iam.Actor, in *InDelivery) (*body[Delivery], error) {
-	d, err := s.alerts.Resend(ctx, actor, in.org(), in.ID, in.Delivery)
+	d, err := s.Alerts.Resend(ctx, actor, in.org(), in.ID, in.Delivery)
 	return reply(d, err, deliveryOf)
 }
 

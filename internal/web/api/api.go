@@ -27,26 +27,12 @@ import (
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/cluster/health"
-	"github.com/keepmq/keepmq/internal/device/bulk"
-	"github.com/keepmq/keepmq/internal/device/mgmt"
-	"github.com/keepmq/keepmq/internal/device/presence"
-	"github.com/keepmq/keepmq/internal/device/twin"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/registry"
-	"github.com/keepmq/keepmq/internal/integration/bridge"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
-	"github.com/keepmq/keepmq/internal/notify/alert"
-	"github.com/keepmq/keepmq/internal/operations/backup"
-	"github.com/keepmq/keepmq/internal/operations/packettrace"
-	"github.com/keepmq/keepmq/internal/operations/queueadmin"
 	"github.com/keepmq/keepmq/internal/operations/transfer"
-	"github.com/keepmq/keepmq/internal/operations/usage"
 	"github.com/keepmq/keepmq/internal/pki/servercert"
 	"github.com/keepmq/keepmq/internal/services"
-	"github.com/keepmq/keepmq/internal/storage/audit"
-	"github.com/keepmq/keepmq/internal/telemetry/alarm"
-	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/history/prom"
 )
 
@@ -59,16 +45,8 @@ const (
 
 // A Config names the parts the API stands on.
 type Config struct {
-	Registry *registry.Registry
-	Alerts   *alert.Service
-	Bridges  *bridge.Service
-	Manage   *mgmt.Service
-	Fleet    *bulk.Service
-	Audit    *audit.Log
-	Presence *presence.Service
-	Twin     *twin.Service
-	UsageLog *usage.Service
-	Trace    *packettrace.Service
+	// Services has every service that the handlers call. Add new ones there.
+	Services *services.Set
 	// AuditDays is for how many days texts of audit records are kept where
 	// nothing else was set; 0: for ever.
 	AuditDays int
@@ -82,48 +60,20 @@ type Config struct {
 	Version string          // of the server, for the OpenAPI document
 	Stop    <-chan struct{} // closed when the server is about to stop; nil: never
 
-	Limits quota.Limits // what holds for everybody; zero: quota.Defaults()
-	// Usage returns how much of its limits an organisation uses now or, unless
-	// typ is empty, the devices of a type. nil func: nothing is counted.
-	Usage func(ctx context.Context, org auth.OrgID, typ string) (map[quota.Limit]int64, error)
-	// ClientUsage is Usage for one device, API key or MQTT user.
-	ClientUsage func(context.Context, auth.Principal) (map[quota.Limit]int64, error)
 	// Certificates returns the server's certificates. nil func: there are none to show.
 	Certificates func() []servercert.Source
-	// LimitEvents returns who reached which limit, latest first. nil func: nobody.
-	LimitEvents func(auth.OrgID) []quota.Event
-	// Services are those that the API and the console share. Add new ones there.
-	Services services.Set
-	// History has the stored readings, and Alarms watches them.
-	History *history.Service
-	Alarms  *alarm.Service
 	// Cluster returns the state of the cluster. It may be nil.
 	Cluster func() health.Cluster
-	// Backups is the backups of the whole server.
-	Backups *backup.Service
-	// Queues lists and empties the queues of sessions.
-	Queues *queueadmin.Service
-	// Restart ends the connections of an organisation and, with reset, deletes what is
-	// kept for its clients. nil func: none are connected.
-	Restart func(ctx context.Context, org auth.OrgID, reset bool) error
 	// Metrics answers with the numbers of the installation, to who may read them.
 	// nil: there are none.
 	Metrics http.Handler
 }
 
 type server struct {
-	services.Set
+	*services.Set
 
-	registry    *registry.Registry
-	alerts      *alert.Service
-	bridges     *bridge.Service
-	manage      *mgmt.Service
-	fleet       *bulk.Service
-	audit       *audit.Log
-	presence    *presence.Service
-	twin        *twin.Service
-	usageLog    *usage.Service
-	traces      *packettrace.Service
+	registry *registry.Registry // the same as Registry
+
 	span        func(*http.Request, string, string) (context.Context, func(int))
 	stop        <-chan struct{}
 	keepDays    int
@@ -137,41 +87,35 @@ type server struct {
 
 	certificates func() []servercert.Source
 
-	limits      quota.Limits
-	usage       func(context.Context, auth.OrgID, string) (map[quota.Limit]int64, error)
-	clientUsage func(context.Context, auth.Principal) (map[quota.Limit]int64, error)
-	limitEvents func(auth.OrgID) []quota.Event
-	history     *history.Service
-	alarms      *alarm.Service
-	cluster     func() health.Cluster
-	backups     *backup.Service
-	promql      *prom.API
-	queues      *queueadmin.Service
-	restart     func(context.Context, auth.OrgID, bool) error
-	numbers     http.Handler // of the installation; nil: there are none
+	limits  quota.Limits
+	cluster func() health.Cluster
+	promql  *prom.API
+	numbers http.Handler // of the installation; nil: there are none
 }
 
 // New returns the handler for /api/, /metrics, /healthz and /readyz.
 func New(c Config) http.Handler {
-	s := &server{registry: c.Registry, alerts: c.Alerts, bridges: c.Bridges, manage: c.Manage, fleet: c.Fleet, audit: c.Audit, presence: c.Presence, twin: c.Twin, usageLog: c.UsageLog, traces: c.Trace, span: c.Span, stop: c.Stop, keepDays: c.AuditDays, authorities: c.CA, ready: c.Ready, log: c.Log, certificates: c.Certificates,
-		limits: c.Limits.Over(quota.Defaults()), usage: c.Usage, clientUsage: c.ClientUsage, limitEvents: c.LimitEvents, restart: c.Restart, queues: c.Queues, Set: c.Services, history: c.History, alarms: c.Alarms, backups: c.Backups, cluster: c.Cluster, promql: prom.New(), numbers: c.Metrics}
-	if s.registry == nil {
-		s.registry = new(registry.Registry) // routes name the methods of its services
+	set := c.Services
+	if set == nil {
+		set = &services.Set{Registry: new(registry.Registry)} // routes name the methods of its services
+	}
+	s := &server{
+		Set:          set,
+		registry:     set.Registry,
+		span:         c.Span,
+		stop:         c.Stop,
+		keepDays:     c.AuditDays,
+		authorities:  c.CA,
+		ready:        c.Ready,
+		log:          c.Log,
+		certificates: c.Certificates,
+		limits:       set.Limits.Over(quota.Defaults()),
+		cluster:      c.Cluster,
+		promql:       prom.New(),
+		numbers:      c.Metrics,
 	}
 	if s.ready == nil {
 		s.ready = func(context.Context) error { return nil }
-	}
-	if s.usage == nil {
-		s.usage = func(context.Context, auth.OrgID, string) (map[quota.Limit]int64, error) { return nil, nil }
-	}
-	if s.clientUsage == nil {
-		s.clientUsage = func(context.Context, auth.Principal) (map[quota.Limit]int64, error) { return nil, nil }
-	}
-	if s.limitEvents == nil {
-		s.limitEvents = func(auth.OrgID) []quota.Event { return nil }
-	}
-	if s.restart == nil {
-		s.restart = func(context.Context, auth.OrgID, bool) error { return nil }
 	}
 	mux := http.NewServeMux()
 	s.mux = mux

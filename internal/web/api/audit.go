@@ -69,7 +69,7 @@ func (s *server) listAudit(ctx context.Context, actor iam.Actor, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	records, next, err := s.audit.Search(ctx, scope, in.filter(), audit.Page{Limit: in.Limit, After: in.After})
+	records, next, err := s.Audit.Search(ctx, scope, in.filter(), audit.Page{Limit: in.Limit, After: in.After})
 	if err != nil {
 		return nil, err
 	}
@@ -99,12 +99,12 @@ func (s *server) checkpoint(ctx context.Context, actor iam.Actor, in *struct {
 	if _, err := s.registry.Orgs.MayReadAudit(ctx, actor, auth.OrgID(in.Org)); err != nil {
 		return nil, err
 	}
-	c, err := s.audit.Checkpoint(ctx)
+	c, err := s.Audit.Checkpoint(ctx)
 	if err != nil {
 		return nil, err
 	}
-	out := AuditCheckpoint{Checkpoint: c, VerifierKey: s.audit.VerifierKey()}
-	if last := s.audit.Checked(); last != nil {
+	out := AuditCheckpoint{Checkpoint: c, VerifierKey: s.Audit.VerifierKey()}
+	if last := s.Audit.Checked(); last != nil {
 		at := utc(last.At)
 		out.Verified, out.Unchanged = &at, last.Err == nil
 	}
@@ -124,7 +124,7 @@ func (s *server) exportAudit(ctx context.Context, actor iam.Actor, in *struct {
 		return nil, err
 	}
 	what := audit.Export{Scope: scope, Filter: in.filter(), Kind: in.Format, Sizes: in.Sizes}
-	return s.streamed(contentTypes[in.Format], func(ctx context.Context, w io.Writer) error { return s.audit.Export(ctx, w, what) }), nil
+	return s.streamed(contentTypes[in.Format], func(ctx context.Context, w io.Writer) error { return s.Audit.Export(ctx, w, what) }), nil
 }
 
 // streamed answers with a file of any length, and aborts the response if write fails midway.

@@ -75,7 +75,7 @@ func backupJobOf(j backup.Job, err error) (*body[BackupJob], error) {
 }
 
 func (s *server) getBackups(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[Backups], error) {
-	status, err := s.backups.Status(ctx, actor)
+	status, err := s.Backups.Status(ctx, actor)
 	out := Backups{status.Recipient, BackupRetention(status.Keep), []BackupPlace{}}
 	for _, p := range status.Places {
 		x := BackupPlace{
@@ -107,11 +107,11 @@ type BackupKey struct {
 }
 
 func (s *server) setBackupKey(ctx context.Context, actor iam.Actor, in *struct{ Body BackupKey }) error {
-	return s.backups.SetKey(ctx, actor, in.Body.Recipient, in.Body.Replace)
+	return s.Backups.SetKey(ctx, actor, in.Body.Recipient, in.Body.Replace)
 }
 
 func (s *server) setBackupRetention(ctx context.Context, actor iam.Actor, in *struct{ Body BackupRetention }) error {
-	return s.backups.SetRetention(ctx, actor, archive.Retention(in.Body))
+	return s.Backups.SetRetention(ctx, actor, archive.Retention(in.Body))
 }
 
 // NewBackup asks for a backup.
@@ -121,17 +121,17 @@ type NewBackup struct {
 }
 
 func (s *server) createBackup(ctx context.Context, actor iam.Actor, in *struct{ Body NewBackup }) (*body[BackupJob], error) {
-	return backupJobOf(s.backups.Create(ctx, actor, (*place.Access)(in.Body.To), in.Body.TakeOver))
+	return backupJobOf(s.Backups.Create(ctx, actor, (*place.Access)(in.Body.To), in.Body.TakeOver))
 }
 
 func (s *server) verifyBackups(_ context.Context, actor iam.Actor, _ *struct{}) (*body[BackupJob], error) {
-	return backupJobOf(s.backups.Verify(actor))
+	return backupJobOf(s.Backups.Verify(actor))
 }
 
 func (s *server) getBackupJob(_ context.Context, actor iam.Actor, in *struct {
 	ID string `path:"id" maxLength:"64"`
 }) (*body[BackupJob], error) {
-	return backupJobOf(s.backups.Job(actor, in.ID))
+	return backupJobOf(s.Backups.Job(actor, in.ID))
 }
 
 // BackupAddress names a place of the server.
@@ -140,7 +140,7 @@ type BackupAddress struct {
 }
 
 func (s *server) forgetBackupPlace(ctx context.Context, actor iam.Actor, in *struct{ Body BackupAddress }) error {
-	return s.backups.Forget(ctx, actor, in.Body.Address)
+	return s.Backups.Forget(ctx, actor, in.Body.Address)
 }
 
 // BackupDrop names one backup.
@@ -150,7 +150,7 @@ type BackupDrop struct {
 }
 
 func (s *server) dropBackup(ctx context.Context, actor iam.Actor, in *struct{ Body BackupDrop }) (*body[BackupJob], error) {
-	return backupJobOf(s.backups.Drop(ctx, actor, in.Body.Address, in.Body.Backup))
+	return backupJobOf(s.Backups.Drop(ctx, actor, in.Body.Address, in.Body.Backup))
 }
 
 // BackupDrill is the result of a trial restore.
@@ -160,7 +160,7 @@ type BackupDrill struct {
 }
 
 func (s *server) noteBackupDrill(ctx context.Context, actor iam.Actor, in *struct{ Body BackupDrill }) error {
-	return s.backups.NoteDrill(ctx, actor, in.Body.Address, in.Body.Error)
+	return s.Backups.NoteDrill(ctx, actor, in.Body.Address, in.Body.Error)
 }
 
 // BackupRestore asks to replace one organisation by its copy in a backup.
@@ -174,5 +174,5 @@ type BackupRestore struct {
 
 func (s *server) restoreOrg(ctx context.Context, actor iam.Actor, in *struct{ Body BackupRestore }) (*body[BackupJob], error) {
 	r := backup.OrgRestore{From: place.Access(in.Body.From), At: in.Body.At, Keys: in.Body.Keys, AllowLoss: in.Body.AllowLoss}
-	return backupJobOf(s.backups.RestoreOrg(ctx, actor, r))
+	return backupJobOf(s.Backups.RestoreOrg(ctx, actor, r))
 }

@@ -46,10 +46,10 @@ func comparisonOf(c *bridge.Comparison) *RetainedComparison {
 }
 
 func (s *server) syncBridge(ctx context.Context, actor iam.Actor, in *InBridge) (*body[Bridge], error) {
-	if s.bridges == nil {
+	if s.Bridges == nil {
 		return nil, errs.E(errs.NotFound, "this server runs no bridges")
 	}
-	if err := s.bridges.Sync(ctx, actor, in.org(), in.Name); err != nil {
+	if err := s.Bridges.Sync(ctx, actor, in.org(), in.Name); err != nil {
 		return nil, err
 	}
 	return s.getBridge(ctx, actor, in)

@@ -92,8 +92,8 @@ func (s *server) bridge(b applications.Bridge) Bridge {
 		x.Routes = append(x.Routes, BridgeRoute{r.Direction, r.Filter, int(r.QoS), r.Local, r.Remote})
 	}
 	is := bridge.State{Status: bridge.Stopped}
-	if s.bridges != nil {
-		is = s.bridges.State(b)
+	if s.Bridges != nil {
+		is = s.Bridges.State(b)
 	}
 	x.State = BridgeState{is.Status, optional(is.Since), is.Error, optional(is.Failed), is.In, is.Out, is.Lost, is.Refusal, comparisonOf(is.Retained)}
 	return x
@@ -110,7 +110,7 @@ func (s *server) createBridge(ctx context.Context, actor iam.Actor, in *inOrgBod
 	x := in.Body
 	b := applications.Bridge{Org: in.org(), Name: x.Name, BridgeSettings: x.stored(),
 		Password: secret.New(x.Password), PrivateKey: secret.New(cleanPEM(x.PrivateKey))}
-	b, err := s.bridges.Create(ctx, actor, b)
+	b, err := s.Bridges.Create(ctx, actor, b)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +147,7 @@ func (s *server) putBridge(ctx context.Context, actor iam.Actor, in *struct {
 	if x.PrivateKey != nil {
 		change.PrivateKey = new(cleanPEM(*x.PrivateKey))
 	}
-	b, err := s.bridges.Replace(ctx, actor, in.org(), in.Name, change)
+	b, err := s.Bridges.Replace(ctx, actor, in.org(), in.Name, change)
 	return reply(b, err, s.bridge)
 }
 

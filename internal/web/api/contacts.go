@@ -12,16 +12,16 @@ import (
 
 func (s *server) contactRoutes(r router) {
 	get(r, "/orgs/{org}/contacts", "list-contacts", "List contacts, with webhooks and members' subscriptions",
-		byOrg(s.alerts.Contacts, listOf(listedContactOf)))
+		byOrg(s.Alerts.Contacts, listOf(listedContactOf)))
 	create(r, "/orgs/{org}/contacts", "create-contact", "Create a contact", s.createContact)
-	single(r, "/orgs/{org}/contacts/{id}", "get-contact", "Show a contact", byID[InContact](s.alerts.Contact, contactOf))
+	single(r, "/orgs/{org}/contacts/{id}", "get-contact", "Show a contact", byID[InContact](s.Alerts.Contact, contactOf))
 	update(r, "/orgs/{org}/contacts/{id}", "update-contact", "Change, disable or enable a contact", s.updateContact)
-	remove(r, "/orgs/{org}/contacts/{id}", "delete-contact", "Delete a contact that no rule names", doByID[InContact](s.alerts.DeleteContact))
+	remove(r, "/orgs/{org}/contacts/{id}", "delete-contact", "Delete a contact that no rule names", doByID[InContact](s.Alerts.DeleteContact))
 	act(r, "/orgs/{org}/contacts/{id}/test", "test-contact", "Queue a test, or the request to confirm an address",
-		byID[InContact](s.alerts.TestContact, deliveryOf))
+		byID[InContact](s.Alerts.TestContact, deliveryOf))
 	get(r, "/orgs/{org}/contacts/{id}/deliveries", "list-contact-deliveries", "List a contact's deliveries, newest first", s.listContactDeliveries)
 	single(r, "/orgs/{org}/webhooks/{id}/choice", "get-webhook-choice", "Show which alarms and alerts a webhook gets",
-		byID[InOrgItem](s.alerts.OneWebhook, contactChoiceOf))
+		byID[InOrgItem](s.Alerts.OneWebhook, contactChoiceOf))
 	replace(r, "/orgs/{org}/webhooks/{id}/choice", "put-webhook-choice", "Choose which alarms and alerts a webhook gets", s.putWebhookChoice)
 }
 
@@ -117,7 +117,7 @@ func (s *server) createContact(ctx context.Context, actor iam.Actor, in *inOrgBo
 		c.Format = cmp.Or(c.Format, alert.Email)
 	}
 	s.registry.Devices.WarnOfCondition(ctx, actor, in.org(), b.Where)
-	made, signingKey, err := s.alerts.CreateContact(ctx, actor, c)
+	made, signingKey, err := s.Alerts.CreateContact(ctx, actor, c)
 	if err != nil {
 		return nil, err
 	}
@@ -184,7 +184,7 @@ func (s *server) updateContact(ctx context.Context, actor iam.Actor, in *struct 
 	Body ContactChange
 }) (*body[Contact], error) {
 	s.registry.Devices.WarnOfCondition(ctx, actor, in.org(), valueOr(in.Body.Where, ""))
-	c, err := s.alerts.UpdateContact(ctx, actor, in.org(), in.ID, in.Body.apply)
+	c, err := s.Alerts.UpdateContact(ctx, actor, in.org(), in.ID, in.Body.apply)
 	return reply(c, err, contactOf)
 }
 
@@ -194,7 +194,7 @@ func (s *server) putWebhookChoice(ctx context.Context, actor iam.Actor, in *stru
 }) (*body[ContactChoice], error) {
 	in.Body.Gets = cmp.Or(in.Body.Gets, alert.GetsAll)
 	s.registry.Devices.WarnOfCondition(ctx, actor, in.org(), in.Body.Where)
-	_, err := s.alerts.UpdateContact(ctx, actor, in.org(), in.ID, in.Body.apply)
+	_, err := s.Alerts.UpdateContact(ctx, actor, in.org(), in.ID, in.Body.apply)
 	return reply(in.Body, err, same)
 }
 
@@ -202,6 +202,6 @@ func (s *server) listContactDeliveries(ctx context.Context, actor iam.Actor, in 
 	InContact
 	InPage
 }) (*body[list[Delivery]], error) {
-	all, err := s.alerts.ContactDeliveries(ctx, actor, in.org(), in.ID, in.After, in.Limit)
+	all, err := s.Alerts.ContactDeliveries(ctx, actor, in.org(), in.ID, in.After, in.Limit)
 	return replyPage(all, next(all, in.Limit, func(d alert.Delivery) string { return d.ID }), err, deliveryOf)
 }

@@ -105,7 +105,7 @@ func (s *server) previewDecoder(ctx context.Context, actor iam.Actor, in *struct
 }
 
 func (s *server) listDecoderFailures(ctx context.Context, actor iam.Actor, in *InType) (*body[list[DecoderFailure]], error) {
-	all, err := s.history.Undecoded(ctx, actor, in.org(), in.Type)
+	all, err := s.History.Undecoded(ctx, actor, in.org(), in.Type)
 	return replyPage(all, "", err, func(u history.Undecoded) DecoderFailure {
 		return DecoderFailure{
 			Device: u.Device, Count: u.Count, ReceivedAt: time.UnixMilli(u.Received).UTC(), Reason: u.Reason, Hex: hex.EncodeToString(u.Payload), Size: u.Size,

@@ -102,7 +102,7 @@ func (s *server) getConnection(ctx context.Context, actor iam.Actor, in *InDevic
 	if err != nil {
 		return nil, err
 	}
-	x, err := s.presence.State(ctx, actor, in.org(), device(d).ClientID)
+	x, err := s.Presence.State(ctx, actor, in.org(), device(d).ClientID)
 	if err != nil && errs.CodeOf(err) != errs.NotFound { // that one was never connected is an answer
 		return nil, err
 	}

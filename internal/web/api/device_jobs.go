@@ -19,7 +19,7 @@ func (s *server) deviceJobRoutes(r router) {
 	act(r, "/orgs/{org}/device-jobs/preview", "preview-device-job", "Check a job and count its devices, without starting it", s.previewJob)
 	get(r, "/orgs/{org}/device-jobs/{id}", "get-device-job", "Show a job's progress and failures", s.getJob)
 	end(r, "/orgs/{org}/device-jobs/{id}/cancel", "cancel-device-job", "Cancel a job for its remaining devices",
-		doByID[InJob](s.fleet.Cancel))
+		doByID[InJob](s.Jobs.Cancel))
 }
 
 // DeviceFilter chooses devices. What is absent does not matter.
@@ -86,7 +86,7 @@ func job(j bulk.Job) DeviceJob {
 }
 
 func (s *server) listJobs(ctx context.Context, actor iam.Actor, in *inOrgPage) (*body[list[DeviceJob]], error) {
-	all, err := s.fleet.Jobs(ctx, actor, in.org(), in.After, in.Limit)
+	all, err := s.Jobs.Jobs(ctx, actor, in.org(), in.After, in.Limit)
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +124,7 @@ func (s *server) previewJob(ctx context.Context, actor iam.Actor, in *inOrgBody[
 	if err != nil {
 		return nil, err
 	}
-	chosen, err := s.fleet.Preview(ctx, actor, in.org(), n)
+	chosen, err := s.Jobs.Preview(ctx, actor, in.org(), n)
 	return reply(DeviceSample(chosen), err, same)
 }
 
@@ -133,7 +133,7 @@ func (s *server) createJob(ctx context.Context, actor iam.Actor, in *inOrgBody[N
 	if err != nil {
 		return nil, err
 	}
-	j, err := s.fleet.Begin(ctx, actor, in.org(), n)
+	j, err := s.Jobs.Begin(ctx, actor, in.org(), n)
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +149,7 @@ type InJob struct {
 func (in InJob) id() string { return in.ID }
 
 func (s *server) getJob(ctx context.Context, actor iam.Actor, in *InJob) (*body[DeviceJob], error) {
-	j, failures, err := s.fleet.Job(ctx, actor, in.org(), in.ID)
+	j, failures, err := s.Jobs.Job(ctx, actor, in.org(), in.ID)
 	if err != nil {
 		return nil, err
 	}

@@ -93,7 +93,7 @@ type ChannelDisplays struct {
 }
 
 func (s *server) listDisplays(ctx context.Context, actor iam.Actor, in *InType) (*body[list[ChannelDisplay]], error) {
-	all, err := s.history.TypeDisplays(ctx, actor, in.org(), in.Type)
+	all, err := s.History.TypeDisplays(ctx, actor, in.org(), in.Type)
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +120,7 @@ func (s *server) putDisplays(ctx context.Context, actor iam.Actor, in *struct {
 		displays[d.Channel] = display
 	}
 	stated := history.PastStatement{Past: history.Past(in.Body.Past), ChangedAt: in.Body.ChangedAt}
-	if err := s.history.SetTypeDisplaysWithPast(ctx, actor, in.org(), in.Type, displays, stated); err != nil {
+	if err := s.History.SetTypeDisplaysWithPast(ctx, actor, in.org(), in.Type, displays, stated); err != nil {
 		return nil, err
 	}
 	return s.listDisplays(ctx, actor, &in.InType)

@@ -15,7 +15,7 @@ import (
 func (s *server) exportRoutes(r router) {
 	get(r, "/orgs/{org}/export", "export-org", "Download all data of an organisation as a zip file", s.exportOrg)
 	get(r, interfaceDefinitions, "list-interface-definitions", "List Watson's schemas, interfaces, rules and things, each after those it needs",
-		byOrg(s.twin.Definitions, listOf(interfaceDefinitionOf)))
+		byOrg(s.Twin.Definitions, listOf(interfaceDefinitionOf)))
 	end(r, interfaceDefinitions, "create-interface-definition", "Create one of them, with the id that it had on another server", s.createDefinition)
 }
 
@@ -51,5 +51,5 @@ func interfaceDefinitionOf(d twin.Definition) InterfaceDefinition {
 }
 
 func (s *server) createDefinition(ctx context.Context, actor iam.Actor, in *inOrgBody[InterfaceDefinition]) error {
-	return s.twin.Define(ctx, actor, in.org(), twin.Definition{Kind: in.Body.Kind, ID: in.Body.ID, Body: in.Body.Definition})
+	return s.Twin.Define(ctx, actor, in.org(), twin.Definition{Kind: in.Body.Kind, ID: in.Body.ID, Body: in.Body.Definition})
 }

@@ -29,12 +29,12 @@ func (s *server) previewFormula(ctx context.Context, actor iam.Actor, in *struct
 	Body FormulaDraft
 }) (*body[history.FormulaTrial], error) {
 	b := in.Body
-	trial, err := s.history.TryFormula(ctx, actor, in.org(), in.Type, b.Channel, reading.Formula{Text: b.Formula, MaxAge: b.MaxAge}, b.Device)
+	trial, err := s.History.TryFormula(ctx, actor, in.org(), in.Type, b.Channel, reading.Formula{Text: b.Formula, MaxAge: b.MaxAge}, b.Device)
 	return reply(trial, err, same)
 }
 
 func (s *server) listBackfills(ctx context.Context, actor iam.Actor, in *InType) (*body[list[history.Backfill]], error) {
-	all, err := s.history.Backfills(ctx, actor, in.org(), in.Type)
+	all, err := s.History.Backfills(ctx, actor, in.org(), in.Type)
 	return replyPage(all, "", err, same)
 }
 
@@ -49,7 +49,7 @@ func (s *server) startBackfill(ctx context.Context, actor iam.Actor, in *struct 
 	InType
 	Body NewBackfill
 }) (*body[history.Backfill], error) {
-	job, err := s.history.StartBackfill(ctx, actor, in.org(), in.Type, in.Body.Channel, in.Body.Since, in.Body.Replace)
+	job, err := s.History.StartBackfill(ctx, actor, in.org(), in.Type, in.Body.Channel, in.Body.Since, in.Body.Replace)
 	return reply(job, err, same)
 }
 
@@ -57,6 +57,6 @@ func (s *server) previewReplace(ctx context.Context, actor iam.Actor, in *struct
 	InType
 	Body NewBackfill
 }) (*body[history.ReplacePreview], error) {
-	preview, err := s.history.PreviewReplace(ctx, actor, in.org(), in.Type, in.Body.Channel, in.Body.Since)
+	preview, err := s.History.PreviewReplace(ctx, actor, in.org(), in.Type, in.Body.Channel, in.Body.Since)
 	return reply(preview, err, same)
 }

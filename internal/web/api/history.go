@@ -28,7 +28,7 @@ func (s *server) getHistory(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Over string `query:"over" enum:"hour,day,month" default:"hour" doc:"By minutes, quarters of an hour, or six hours."`
 }) (*body[list[HistoryPart]], error) {
-	all, _, err := s.usageLog.Over(ctx, actor, in.org(), in.Over)
+	all, _, err := s.UsageLog.Over(ctx, actor, in.org(), in.Over)
 	return replyPage(all, "", err, func(p usage.Point) HistoryPart {
 		return HistoryPart{Time: p.At, Connections: p.Connections, Received: p.In, Sent: p.Out, Bytes: p.Bytes, Stored: p.Stored, KeptIn: float64(p.KeptIn.Microseconds()) / 1000}
 	})

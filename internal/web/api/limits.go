@@ -40,7 +40,7 @@ type Limit struct {
 
 // showLimits lists limits: what is set, what holds, and what is used.
 func (s *server) showLimits(ctx context.Context, org auth.OrgID, typ string, l limits.Limits) (*body[list[Limit]], error) {
-	used, err := s.usage(ctx, org, typ)
+	used, err := s.Meter.Usage(ctx, org, typ)
 	if err != nil {
 		return nil, err
 	}
@@ -165,7 +165,7 @@ func (s *server) clientLimits(ctx context.Context, actor iam.Actor, p auth.Princ
 	if err != nil {
 		return nil, err
 	}
-	used, err := s.clientUsage(ctx, p)
+	used, err := s.Meter.ClientUsage(ctx, p)
 	if err != nil {
 		return nil, err
 	}
@@ -248,7 +248,7 @@ func (s *server) listLimitEvents(ctx context.Context, actor iam.Actor, in *struc
 	if err != nil {
 		return nil, err
 	}
-	events, err := s.registry.Limits.LimitEvents(ctx, actor, in.org(), who, s.limitEvents(in.org()))
+	events, err := s.registry.Limits.LimitEvents(ctx, actor, in.org(), who, s.Meter.LimitEvents(in.org()))
 	if err != nil {
 		return nil, err
 	}

@@ -20,16 +20,16 @@ func (s *server) managementRoutes(r router) {
 	remove(r, device+"/diagnostics", "clear-device-diagnostics", "Clear a device's diagnostics", s.clearDiagnostics)
 	get(r, "/orgs/{org}/requests", "list-requests", "List management requests, newest first", s.listRequests)
 	create(r, "/orgs/{org}/requests", "create-request", "Send a management request; it is refused unless every device supports it", s.createRequest)
-	single(r, "/orgs/{org}/requests/{id}", "get-request", "Show a request to devices", byID[InOrgItem](s.manage.Request, askedOf))
+	single(r, "/orgs/{org}/requests/{id}", "get-request", "Show a request to devices", byID[InOrgItem](s.Manage.Request, askedOf))
 	get(r, "/orgs/{org}/requests/{id}/devices", "list-request-devices", "List a request's status for each device", s.listProgress)
 	end(r, "/orgs/{org}/requests/{id}/cancel", "cancel-request", "Cancel a request; devices finish what they have started",
-		doByID[InOrgItem](s.manage.Cancel))
-	remove(r, "/orgs/{org}/requests/{id}", "delete-request", "Forget a request", doByID[InOrgItem](s.manage.Delete))
+		doByID[InOrgItem](s.Manage.Cancel))
+	remove(r, "/orgs/{org}/requests/{id}", "delete-request", "Forget a request", doByID[InOrgItem](s.Manage.Delete))
 	get(r, "/orgs/{org}/action-bundles", "list-action-bundles", "List the organisation's custom device actions",
-		byOrg(s.manage.Bundles, listOf(bundle)))
+		byOrg(s.Manage.Bundles, listOf(bundle)))
 	replace(r, "/orgs/{org}/action-bundles/{id}", "put-action-bundle", "Create or change a bundle of custom actions", s.putBundle)
 	remove(r, "/orgs/{org}/action-bundles/{id}", "delete-action-bundle", "Delete a bundle of actions; running requests continue",
-		doByID[InOrgItem](s.manage.DeleteBundle))
+		doByID[InOrgItem](s.Manage.DeleteBundle))
 }
 
 func (in InDevice) name() mgmt.Name { return mgmt.Name{Org: in.org(), Type: in.Type, ID: in.ID} }
@@ -54,7 +54,7 @@ type Managed struct {
 }
 
 func (s *server) getManaged(ctx context.Context, actor iam.Actor, in *InDevice) (*body[Managed], error) {
-	m, err := s.manage.Managed(ctx, actor, in.name())
+	m, err := s.Manage.Managed(ctx, actor, in.name())
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +83,7 @@ func location(l mgmt.Location) Location {
 }
 
 func (s *server) getLocation(ctx context.Context, actor iam.Actor, in *InDevice) (*body[Location], error) {
-	l, err := s.manage.Location(ctx, actor, in.name())
+	l, err := s.Manage.Location(ctx, actor, in.name())
 	return reply(l, err, location)
 }
 
@@ -96,7 +96,7 @@ func (s *server) putLocation(ctx context.Context, actor iam.Actor, in *struct {
 	if p.Measured != nil {
 		l.Measured = *p.Measured
 	}
-	l, err := s.manage.SetLocation(ctx, actor, in.name(), l)
+	l, err := s.Manage.SetLocation(ctx, actor, in.name(), l)
 	return reply(l, err, location)
 }
 
@@ -122,11 +122,11 @@ type Diagnostics struct {
 }
 
 func (s *server) getDiagnostics(ctx context.Context, actor iam.Actor, in *InDevice) (*body[Diagnostics], error) {
-	entries, err := s.manage.Log(ctx, actor, in.name())
+	entries, err := s.Manage.Log(ctx, actor, in.name())
 	if err != nil {
 		return nil, err
 	}
-	codes, err := s.manage.ErrorCodes(ctx, actor, in.name())
+	codes, err := s.Manage.ErrorCodes(ctx, actor, in.name())
 	if err != nil {
 		return nil, err
 	}
@@ -141,10 +141,10 @@ func (s *server) getDiagnostics(ctx context.Context, actor iam.Actor, in *InDevi
 }
 
 func (s *server) clearDiagnostics(ctx context.Context, actor iam.Actor, in *InDevice) error {
-	if err := s.manage.ClearLog(ctx, actor, in.name()); err != nil {
+	if err := s.Manage.ClearLog(ctx, actor, in.name()); err != nil {
 		return err
 	}
-	return s.manage.ClearErrorCodes(ctx, actor, in.name())
+	return s.Manage.ClearErrorCodes(ctx, actor, in.name())
 }
 
 // NewRequest is what a request to devices is made of.
@@ -179,7 +179,7 @@ func askedOf(r mgmt.Request) Request {
 }
 
 func (s *server) listRequests(ctx context.Context, actor iam.Actor, in *inOrgPage) (*body[list[Request]], error) {
-	all, err := s.manage.Requests(ctx, actor, in.org(), in.After, in.Limit)
+	all, err := s.Manage.Requests(ctx, actor, in.org(), in.After, in.Limit)
 	if err != nil {
 		return nil, err
 	}
@@ -191,7 +191,7 @@ func (s *server) createRequest(ctx context.Context, actor iam.Actor, in *inOrgBo
 	for name, value := range in.Body.Parameters {
 		n.Parameters = append(n.Parameters, mgmt.Parameter{Name: name, Value: value})
 	}
-	r, err := s.manage.Initiate(ctx, actor, in.org(), n)
+	r, err := s.Manage.Initiate(ctx, actor, in.org(), n)
 	return reply(r, err, askedOf)
 }
 
@@ -208,7 +208,7 @@ func (s *server) listProgress(ctx context.Context, actor iam.Actor, in *struct {
 	InPage
 }) (*body[list[Progress]], error) {
 	typ, id, _ := strings.Cut(in.After, ":")
-	all, err := s.manage.Progress(ctx, actor, in.org(), in.ID, records.DeviceName{Type: typ, ID: id}, in.Limit)
+	all, err := s.Manage.Progress(ctx, actor, in.org(), in.ID, records.DeviceName{Type: typ, ID: id}, in.Limit)
 	if err != nil {
 		return nil, err
 	}
@@ -267,9 +267,9 @@ func (s *server) putBundle(ctx context.Context, actor iam.Actor, in *struct {
 		}
 		b.Actions[id] = a
 	}
-	made, err := s.manage.PutBundle(ctx, actor, in.org(), b, true)
+	made, err := s.Manage.PutBundle(ctx, actor, in.org(), b, true)
 	if err != nil && errs.CodeOf(err) == errs.NotFound {
-		made, err = s.manage.PutBundle(ctx, actor, in.org(), b, false)
+		made, err = s.Manage.PutBundle(ctx, actor, in.org(), b, false)
 	}
 	return reply(made, err, bundle)
 }

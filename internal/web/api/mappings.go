@@ -133,7 +133,7 @@ type MappingSuggestion struct {
 }
 
 func (s *server) suggestMappings(ctx context.Context, actor iam.Actor, in *InOrg) (*body[list[MappingSuggestion]], error) {
-	all, err := s.history.Mapper.Suggest(ctx, actor, in.org())
+	all, err := s.History.Mapper.Suggest(ctx, actor, in.org())
 	return replyPage(all, "", err, func(x mapper.Suggestion) MappingSuggestion {
 		m := mappingOf(&x.Mapping)
 		m.KnownOnly = false
@@ -176,7 +176,7 @@ type MappedValue struct {
 
 func (s *server) previewMapping(ctx context.Context, actor iam.Actor, in *inOrgBody[MappingTrial]) (*body[MappingPreview], error) {
 	b := in.Body
-	p, err := s.history.Mapper.Preview(ctx, actor, in.org(), b.Type, *b.Mapping.value(), time.Duration(b.Seconds)*time.Second)
+	p, err := s.History.Mapper.Preview(ctx, actor, in.org(), b.Type, *b.Mapping.value(), time.Duration(b.Seconds)*time.Second)
 	if err != nil {
 		return nil, err
 	}

@@ -38,7 +38,7 @@ type NewOwner struct {
 func (s *server) appointOwner(ctx context.Context, actor iam.Actor, in *inOrgBody[NewOwner]) (*body[Member], error) {
 	announce := func(tx *store.Tx, owner records.Member) error {
 		summary := "The organisation had no owner, so the server's administrator has made " + owner.Name + " its owner."
-		return s.alerts.RaiseIn(ctx, tx, alert.Alert{Org: owner.Org, Rule: "owner.appointed", Subject: "person:" + owner.Person, Summary: summary})
+		return s.Alerts.RaiseIn(ctx, tx, alert.Alert{Org: owner.Org, Rule: "owner.appointed", Subject: "person:" + owner.Person, Summary: summary})
 	}
 	m, err := s.registry.People.AppointOwner(ctx, actor, in.org(), in.Body.Person, announce)
 	return reply(m, err, member)

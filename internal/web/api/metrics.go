@@ -74,7 +74,7 @@ func (s *server) orgMetrics(r *http.Request, actor iam.Actor) (http.Handler, err
 	if l.HideUsage {
 		return nil, errs.E(errs.Denied, "these metrics count all devices; use an API key that is not limited to resource groups")
 	}
-	used, err := s.usage(r.Context(), org, "")
+	used, err := s.Meter.Usage(r.Context(), org, "")
 	if err != nil {
 		return nil, err
 	}

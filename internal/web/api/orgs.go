@@ -171,6 +171,6 @@ func (s *server) restartOrg(reset bool) func(context.Context, iam.Actor, *InOrg)
 		if err := s.registry.Orgs.RestartOrg(ctx, actor, in.org(), reset); err != nil {
 			return err
 		}
-		return s.restart(ctx, in.org(), reset)
+		return s.Brokers().Restart(ctx, in.org(), reset)
 	}
 }

@@ -12,11 +12,11 @@ import (
 func (s *server) queueRoutes(r router) {
 	get(r, "/orgs/{org}/queues", "list-queues", "List the queues of persistent sessions, fullest first", s.listQueues)
 	act(r, "/orgs/{org}/queues/{id}/clear", "clear-queue", "Drop the messages that wait in a queue",
-		byID[InQueue](s.queues.Clear, clearedQueueOf))
+		byID[InQueue](s.Queues.Clear, clearedQueueOf))
 	act(r, "/orgs/{org}/queues/delete", "delete-offline-queues", "End the offline sessions of a user, or those that have been offline for some time",
 		s.deleteOfflineQueues)
 	remove(r, "/orgs/{org}/queues/{id}", "delete-queue", "End a persistent session, with its subscriptions and messages",
-		doByID[InQueue](s.queues.Delete))
+		doByID[InQueue](s.Queues.Delete))
 }
 
 // Queue is the waiting messages of one persistent session.
@@ -69,7 +69,7 @@ func (s *server) deleteOfflineQueues(ctx context.Context, actor iam.Actor, in *i
 	if user := in.Body.User; user != nil {
 		filter.User = *user
 	}
-	deleted, err := s.queues.DeleteOffline(ctx, actor, in.org(), filter, in.Body.DryRun)
+	deleted, err := s.Queues.DeleteOffline(ctx, actor, in.org(), filter, in.Body.DryRun)
 	return reply(deleted, err, func(x queueadmin.Offline) DeletedQueues {
 		return DeletedQueues{Sessions: x.Sessions, Messages: x.Messages, Fullest: newList(x.Fullest, "", queueOf).Body.Items}
 	})
@@ -94,7 +94,7 @@ func (s *server) listQueues(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	Limit int `query:"limit" minimum:"1" maximum:"500" default:"100" doc:"The maximum number of results."`
 }) (*body[list[Queue]], error) {
-	all, err := s.queues.List(ctx, actor, in.org(), in.Limit)
+	all, err := s.Queues.List(ctx, actor, in.org(), in.Limit)
 	if err != nil {
 		return nil, err
 	}

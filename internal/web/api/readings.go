@@ -22,7 +22,7 @@ import (
 
 func (s *server) readingRoutes(r router) {
 	single(r, "/orgs/{org}/recording", "get-recording", "Show what is recorded, and for how long",
-		byOrg(s.history.Settings, recordingOf))
+		byOrg(s.History.Settings, recordingOf))
 	update(r, "/orgs/{org}/recording", "update-recording", "Turn history on or off, or change its retention", s.updateRecording)
 	get(r, "/orgs/{org}/channels", "list-channels", "List channels with their latest readings", s.listChannels)
 	get(r, "/orgs/{org}/readings", "list-readings", "Query the readings of a channel, or their aggregates", s.listReadings)
@@ -53,7 +53,7 @@ func (s *server) updateRecording(ctx context.Context, actor iam.Actor, in *inOrg
 	if mappedOnly {
 		b.Topics = []string{}
 	}
-	settings, err := s.history.Configure(ctx, actor, in.org(), history.Change{Enabled: b.Enabled, Topics: b.Topics, MappedOnly: mappedOnly,
+	settings, err := s.History.Configure(ctx, actor, in.org(), history.Change{Enabled: b.Enabled, Topics: b.Topics, MappedOnly: mappedOnly,
 		Keep: tsdb.Retention{Raw: b.RawDays, Minutes: b.MinuteDays, Hours: b.HourDays, Days: b.DayDays}})
 	return reply(settings, err, recordingOf)
 }
@@ -144,7 +144,7 @@ func (s *server) listChannels(ctx context.Context, actor iam.Actor, in *struct {
 	Limit int `query:"limit" minimum:"1" maximum:"1000" default:"100" doc:"The maximum number of results."`
 	After int `query:"after" minimum:"0" doc:"The value of next on the page before."`
 }) (*body[list[Channel]], error) {
-	r, err := s.history.Reader(ctx, actor, in.org())
+	r, err := s.History.Reader(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
@@ -191,7 +191,7 @@ func (s *server) listReadings(ctx context.Context, actor iam.Actor, in *struct {
 	CalendarStep string `query:"calendar_step" enum:"month" doc:"In place of step: the months of the zone, or of UTC. The first and the last are cut to the period."`
 	Average      string `query:"average" enum:"readings,time" doc:"time: by how long each reading held, in steps cut to the period. Default: readings."`
 }) (*body[list[Reading]], error) {
-	r, err := s.history.Reader(ctx, actor, in.org())
+	r, err := s.History.Reader(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
@@ -250,7 +250,7 @@ func (s *server) exportReadings(ctx context.Context, actor iam.Actor, in *struct
 	if in.InSheet != (InSheet{}) {
 		return nil, errs.E(errs.Invalid, "decimal and zone need the format spreadsheet")
 	}
-	r, err := s.history.Reader(ctx, actor, in.org())
+	r, err := s.History.Reader(ctx, actor, in.org())
 	if err != nil {
 		return nil, err
 	}
@@ -280,7 +280,7 @@ func (s *server) exportReadings(ctx context.Context, actor iam.Actor, in *struct
 		out := &recheck.Writer{To: &lasting{w: w, rc: http.NewResponseController(w), kind: kind}, Check: func() error {
 			actor, err := s.caller(r)
 			if err == nil {
-				_, err = s.history.Reader(r.Context(), actor, in.org())
+				_, err = s.History.Reader(r.Context(), actor, in.org())
 			}
 			return err
 		}}
@@ -295,7 +295,7 @@ func (s *server) deleteReadings(ctx context.Context, actor iam.Actor, in *struct
 	InSource
 	Channel string `query:"channel" maxLength:"200" doc:"Default: all channels of the device."`
 }) error {
-	return s.history.Delete(ctx, actor, in.org(), in.Device, in.Channel)
+	return s.History.Delete(ctx, actor, in.org(), in.Device, in.Channel)
 }
 
 // PeriodDeletion names the readings to delete.
@@ -315,7 +315,7 @@ type DeletedReadings struct {
 func (s *server) deletePeriod(ctx context.Context, actor iam.Actor, in *inOrgBody[PeriodDeletion]) (*body[DeletedReadings], error) {
 	b := in.Body
 	deletion := history.PeriodDeletion{Source: b.Device, Channel: b.Channel, Since: b.Since, Until: b.Until, DryRun: b.DryRun}
-	n, err := s.history.DeletePeriod(ctx, actor, in.org(), deletion)
+	n, err := s.History.DeletePeriod(ctx, actor, in.org(), deletion)
 	return reply(n, err, func(n int64) DeletedReadings { return DeletedReadings{n} })
 }
 
@@ -323,7 +323,7 @@ func (s *server) deletePeriod(ctx context.Context, actor iam.Actor, in *inOrgBod
 func (s *server) prometheus(w http.ResponseWriter, r *http.Request) {
 	s.authenticate(humago.NewContext(&huma.Operation{}, r, w), func(c huma.Context) {
 		ctx := c.Context()
-		reader, err := s.history.Reader(ctx, actorOf(ctx), auth.OrgID(r.PathValue("org")))
+		reader, err := s.History.Reader(ctx, actorOf(ctx), auth.OrgID(r.PathValue("org")))
 		if err == nil {
 			err = s.promql.Serve(w, r, reader, r.PathValue("endpoint"))
 		}

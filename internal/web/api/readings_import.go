@@ -41,7 +41,7 @@ func (s *server) importReadings(ctx context.Context, actor iam.Actor, in *inOrgB
 			values[i].Text = b.Texts[i]
 		}
 	}
-	return s.history.Import(ctx, actor, in.org(), b.Device, values)
+	return s.History.Import(ctx, actor, in.org(), b.Device, values)
 }
 
 const (
@@ -88,7 +88,7 @@ func (s *server) startImport(ctx context.Context, actor iam.Actor, in *inOrgBody
 	b := in.Body
 	scope := history.ImportScope{File: b.File, Sources: b.Devices, Readings: b.Readings, First: b.First, Last: b.Last}
 	scope.OnConflict = history.OnConflict(b.OnConflict)
-	id, expires, err := s.history.StartImport(ctx, actor, in.org(), scope)
+	id, expires, err := s.History.StartImport(ctx, actor, in.org(), scope)
 	if err != nil {
 		return nil, err
 	}
@@ -100,12 +100,12 @@ func (s *server) importBatch(ctx context.Context, actor iam.Actor, in *struct {
 	ID   string `path:"id" maxLength:"64"`
 	Body ImportBatch
 }) (*body[ImportOutcomes], error) {
-	outcomes, err := s.history.ImportBatch(ctx, actor, in.org(), in.ID, in.Body.CSV)
+	outcomes, err := s.History.ImportBatch(ctx, actor, in.org(), in.ID, in.Body.CSV)
 	return reply(outcomes, err, outcomesOf)
 }
 
 func (s *server) compareBatch(ctx context.Context, actor iam.Actor, in *inOrgBody[ImportBatch]) (*body[ImportOutcomes], error) {
-	outcomes, err := s.history.CompareBatch(ctx, actor, in.org(), in.Body.CSV)
+	outcomes, err := s.History.CompareBatch(ctx, actor, in.org(), in.Body.CSV)
 	return reply(outcomes, err, outcomesOf)
 }
 
@@ -177,11 +177,11 @@ func (s *server) previewImport(ctx context.Context, actor iam.Actor, in *inOrgBo
 	for _, d := range in.Body.Devices {
 		wanted = append(wanted, history.SourceChannels{Source: d.Device, Channels: d.Channels})
 	}
-	sources, available, err := s.history.Capacity(ctx, actor, in.org(), wanted)
+	sources, available, err := s.History.Capacity(ctx, actor, in.org(), wanted)
 	if err != nil {
 		return nil, err
 	}
-	limit, err := s.history.MaxChannels(ctx, in.org())
+	limit, err := s.History.MaxChannels(ctx, in.org())
 	if err != nil {
 		return nil, err
 	}

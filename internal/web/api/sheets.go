@@ -37,7 +37,7 @@ func (s *server) sheet(org auth.OrgID, in InSheet, write sheetFunc) (*huma.Strea
 		r, w := humago.Unwrap(c)
 		ctx := r.Context()
 		request := &sheets.Request{
-			Access: s.registry.Access, Devices: s.registry.Devices, Inventory: s.Inventory, History: s.history, Alarms: s.alarms,
+			Access: s.registry.Access, Devices: s.registry.Devices, Inventory: s.Inventory, History: s.History, Alarms: s.Alarms,
 			Org: org, Authenticate: func() (iam.Actor, error) { return s.caller(r) },
 		}
 		file := &lasting{w: w, rc: http.NewResponseController(w), kind: csvsheet.ContentType}

@@ -18,28 +18,17 @@ import (
 	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/device/bulk"
-	"github.com/keepmq/keepmq/internal/device/mgmt"
-	"github.com/keepmq/keepmq/internal/device/presence"
-	"github.com/keepmq/keepmq/internal/device/twin"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
-	"github.com/keepmq/keepmq/internal/notify/alert"
-	"github.com/keepmq/keepmq/internal/notify/webhook"
-	"github.com/keepmq/keepmq/internal/operations/backup"
-	"github.com/keepmq/keepmq/internal/operations/brokeradmin"
 	"github.com/keepmq/keepmq/internal/operations/packettrace"
-	"github.com/keepmq/keepmq/internal/operations/queueadmin"
-	"github.com/keepmq/keepmq/internal/operations/usage"
 	"github.com/keepmq/keepmq/internal/services"
+	"github.com/keepmq/keepmq/internal/services/servicestest"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
-	"github.com/keepmq/keepmq/internal/telemetry/alarm"
-	"github.com/keepmq/keepmq/internal/telemetry/history"
-	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 	"github.com/keepmq/keepmq/internal/web/api"
 )
 
@@ -63,6 +52,20 @@ type fixture struct {
 	spans    sync.Map               // route → status of the answer to the last request
 }
 
+// fixedUsage reports the same usage at any time.
+type fixedUsage struct{ services.Meter }
+
+func (fixedUsage) Usage(_ context.Context, _ auth.OrgID, typ string) (map[quota.Limit]int64, error) {
+	if typ != "" {
+		return map[quota.Limit]int64{quota.TypeConnections: 2}, nil
+	}
+	return map[quota.Limit]int64{quota.OrgConnections: 3}, nil
+}
+
+func (fixedUsage) ClientUsage(_ context.Context, p auth.Principal) (map[quota.Limit]int64, error) {
+	return map[quota.Limit]int64{quota.ClientQueue: int64(len(p.ID)), quota.ClientMessageRate: 7}, nil
+}
+
 func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 
 func start(t testing.TB) *fixture {
@@ -71,7 +74,7 @@ func start(t testing.TB) *fixture {
 	output := &bytes.Buffer{}
 	logger := slog.New(slog.NewTextHandler(output, nil))
 	base := registrytest.Open(t, t.TempDir(), registry.Config{Log: logger})
-	db, ring := base.DB, base.Ring
+	db := base.DB
 	f := &fixture{log: output, events: quota.NewLog(nil), roots: base.CA.Roots(), db: db, record: base.Audit}
 	f.registry = base.Registry
 	var err error
@@ -79,52 +82,24 @@ func start(t testing.TB) *fixture {
 	must(t, err)
 
 	f.watched = make(chan packettrace.Watch, 9)
-	traces := packettrace.New(packettrace.Config{DB: db, Devices: f.registry.Devices, RefusalLog: f.registry.RefusalLog, Log: logger, Observe: func(w packettrace.Watch) func() {
-		f.watched <- w
-		return func() {}
-	}})
-	present, managed := presence.New(presence.Config{DB: db, DeviceRegistry: f.registry.Devices, Log: logger}), mgmt.New(mgmt.Config{DB: db, Devices: f.registry.Devices, Log: logger})
 	f.engine = base.OpenEngine(t)
-	readings, err := tsdb.Open(tsdb.Options{Dir: base.Dir + "/history", Log: logger,
-		Sealer: func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }})
-	must(t, err)
-	alerts := alert.New(alert.Config{DB: db, Ring: ring, Access: f.registry.Access, Certificates: f.registry.Certificates, Members: f.registry.Members, People: f.registry.People, Webhooks: webhook.New(webhook.Guard{}, nil), Log: logger})
-	past := history.New(history.Config{DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Engine: f.engine, Store: readings, Log: logger})
-	t.Cleanup(func() {
-		past.Run(t.Context()) // which has ended, so it only stops
-		must(t, readings.Close())
-	})
-	backups, err := backup.Open(t.Context(), backup.Config{Stores: backup.Stores{DB: db, Ring: ring}, Registry: f.registry})
-	must(t, err)
 	idle, err := broker.New(broker.Config{Verifier: f.registry.Verifier, Engine: f.engine, TLS: func() *tls.Config { return new(tls.Config) }})
 	must(t, err)
-	alarms := alarm.New(alarm.Config{DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Orgs: f.registry.Orgs, History: past, Alerts: alerts, Log: logger})
-	shared := services.New(services.Config{DB: db, Ring: ring, Registry: f.registry, Engine: f.engine, Audit: base.Audit, Log: logger,
-		History: past, Alarms: alarms, Presence: present, Manage: managed, ConsoleURL: func() string { return "https://localhost" },
-		Brokers: func() brokeradmin.Brokers { return idle }})
-	f.fleet = bulk.New(bulk.Config{
-		DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Locks: f.registry.Locks, Presence: present,
-		Manage: managed, Inventory: shared.Inventory, Log: logger,
+	shared := servicestest.New(t, base, services.Config{LimitLog: f.events}, services.Process{
+		Stores:  services.Stores{Engine: f.engine.Engine},
+		Brokers: func() services.Brokers { return idle },
+		Observe: func(w packettrace.Watch) func() {
+			f.watched <- w
+			return func() {}
+		},
 	})
+	shared.Meter = fixedUsage{shared.Meter}
+	f.fleet = shared.Jobs
 	handler := api.Published(base.CA, logger, api.New(api.Config{
-		Registry: f.registry, Audit: base.Audit, Trace: traces, Backups: backups, History: past, Alarms: alarms,
-		Queues:   &queueadmin.Service{DB: db, Access: f.registry.Access, OrgLimits: f.registry.Limits, Verifier: f.registry.Verifier, Engine: f.engine},
-		Services: shared,
+		Services: shared, CA: base.CA, Log: logger, Version: "test",
 		Span: func(r *http.Request, route, _ string) (context.Context, func(int)) {
 			return r.Context(), func(status int) { f.spans.Store(route, status) }
-		}, Twin: twin.New(twin.Config{DB: db, Devices: f.registry.Devices, Ring: ring, Log: logger}), Presence: present, Fleet: f.fleet, UsageLog: usage.New(usage.Config{DB: db, Devices: f.registry.Devices, Log: logger}), Manage: managed,
-		Alerts: alerts,
-		CA:     base.CA, Log: logger, Version: "test",
-		Usage: func(_ context.Context, _ auth.OrgID, typ string) (map[quota.Limit]int64, error) {
-			if typ != "" {
-				return map[quota.Limit]int64{quota.TypeConnections: 2}, nil
-			}
-			return map[quota.Limit]int64{quota.OrgConnections: 3}, nil
 		},
-		ClientUsage: func(_ context.Context, p auth.Principal) (map[quota.Limit]int64, error) {
-			return map[quota.Limit]int64{quota.ClientQueue: int64(len(p.ID)), quota.ClientMessageRate: 7}, nil
-		},
-		LimitEvents: func(org auth.OrgID) []quota.Event { return f.events.Events(string(org)) },
 	}))
 	// As in the program. Without Drain, an early refusal may reset the connection of a client that still writes.
 	s := httptest.NewUnstartedServer(inflight.Drain(handler))

@@ -10,7 +10,7 @@ import (
 
 func (s *server) stateRoutes(r router) {
 	get(r, "/orgs/{org}/devices/{type}/{id}/states", "list-device-states", "Show a device's state in each logical interface",
-		byDevice(s.twin.States, listOf(deviceState)))
+		byDevice(s.Twin.States, listOf(deviceState)))
 	remove(r, "/orgs/{org}/devices/{type}/{id}/states/{interface}", "reset-device-state", "Reset a device's state in one interface", s.resetState)
 }
 
@@ -32,6 +32,6 @@ func (s *server) resetState(ctx context.Context, actor iam.Actor, in *struct {
 	InDevice
 	Interface string `path:"interface" minLength:"1" maxLength:"36" doc:"The id or alias of a logical interface."`
 }) error {
-	_, err := s.twin.Reset(ctx, actor, in.org(), in.Type, in.ID, in.Interface)
+	_, err := s.Twin.Reset(ctx, actor, in.org(), in.Type, in.ID, in.Interface)
 	return err
 }

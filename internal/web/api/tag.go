@@ -117,7 +117,7 @@ func (s *server) unchanged(ctx huma.Context, next func(huma.Context)) {
 	const attempts = 10
 	r, w := humago.Unwrap(ctx)
 	want := r.Header.Values("If-Match")
-	if len(want) == 0 || s.audit == nil {
+	if len(want) == 0 || s.Audit == nil {
 		next(ctx)
 		return
 	}
@@ -131,7 +131,7 @@ func (s *server) unchanged(ctx huma.Context, next func(huma.Context)) {
 		item = parentOf(item, nil)
 	}
 	for range attempts {
-		one, u, err := s.audit.Unchanged(ctx.Context(), auth.OrgID(r.PathValue("org")))
+		one, u, err := s.Audit.Unchanged(ctx.Context(), auth.OrgID(r.PathValue("org")))
 		if err != nil {
 			s.problem(ctx.Context(), err).write(w)
 			return

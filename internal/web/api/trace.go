@@ -18,10 +18,10 @@ import (
 )
 
 func (s *server) traceRoutes(r router) {
-	get(r, "/orgs/{org}/traces", "list-traces", "List the traces that run or can still be read", byOrg(s.traces.List, listOf(traceOf)))
+	get(r, "/orgs/{org}/traces", "list-traces", "List the traces that run or can still be read", byOrg(s.Traces.List, listOf(traceOf)))
 	create(r, "/orgs/{org}/traces", "create-trace", "Trace the packets of chosen clients", s.createTrace)
 	get(r, "/orgs/{org}/traces/{id}/events", "read-trace", "Read a trace until it ends: a stream of JSON objects, one a line", s.readTrace)
-	remove(r, "/orgs/{org}/traces/{id}", "end-trace", "Stop a trace early", doByID[InTrace](s.traces.Stop))
+	remove(r, "/orgs/{org}/traces/{id}", "end-trace", "Stop a trace early", doByID[InTrace](s.Traces.Stop))
 	r.api.OpenAPI().Paths["/orgs/{org}/traces/{id}/events"].Get.Responses["200"].Content = map[string]*huma.MediaType{
 		ndjson: {Schema: r.api.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[TraceEvent](), true, "")}}
 }
@@ -62,7 +62,7 @@ type InTrace struct {
 func (in InTrace) id() string { return in.ID }
 
 func (s *server) createTrace(ctx context.Context, actor iam.Actor, in *inOrgBody[TraceChoice]) (*created[Trace], error) {
-	t, err := s.traces.Start(ctx, actor, in.org(), packettrace.Choice(in.Body))
+	t, err := s.Traces.Start(ctx, actor, in.org(), packettrace.Choice(in.Body))
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +124,7 @@ func (s *server) readTrace(ctx context.Context, actor iam.Actor, in *struct {
 	if err := inflight.Stream(ctx); err != nil {
 		return nil, err
 	}
-	reading, err := s.traces.Read(ctx, actor, in.org(), in.ID, in.After)
+	reading, err := s.Traces.Read(ctx, actor, in.org(), in.ID, in.After)
 	if err != nil {
 		return nil, err
 	}
@@ -209,7 +209,7 @@ func (s *server) watchReader(ctx context.Context, r *http.Request, reading *pack
 		}
 		actor, err := s.caller(r)
 		if err == nil {
-			err = s.traces.May(ctx, actor, reading)
+			err = s.Traces.May(ctx, actor, reading)
 		}
 		if err != nil {
 			return

@@ -50,7 +50,7 @@ func (s *server) previewOf(r *http.Request, actor iam.Actor, org records.Org, ru
 		return rulePreview{"Choose a channel and a value to see how often the rule would have fired in the last week.", audience, named}
 	}
 	rule.Policy = alarm.Policy{Hours: rule.Hours} // its addresses may be no contacts yet
-	preview, err := s.alarms.Preview(r.Context(), actor, org.ID, rule)
+	preview, err := s.Alarms.Preview(r.Context(), actor, org.ID, rule)
 	if err != nil {
 		return rulePreview{noPreview(err), audience, named}
 	}
@@ -59,7 +59,7 @@ func (s *server) previewOf(r *http.Request, actor iam.Actor, org records.Org, ru
 
 // audienceOf returns whom a rule would tell, including the addresses that become contacts when it is saved.
 func (s *server) audienceOf(ctx context.Context, actor iam.Actor, org auth.OrgID, rule alarm.Rule) (alarm.Audience, error) {
-	audience, err := s.alarms.AudienceOf(ctx, actor, org, rule)
+	audience, err := s.Alarms.AudienceOf(ctx, actor, org, rule)
 	if err != nil {
 		return audience, err
 	}

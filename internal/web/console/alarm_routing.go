@@ -64,7 +64,7 @@ func postedPolicy(r *http.Request) (alarm.Policy, error) {
 
 // ruleChoices returns the names of the rules that somebody may see.
 func (s *server) ruleChoices(ctx context.Context, actor iam.Actor, org auth.OrgID) (all []choice, err error) {
-	rules, err := s.alarms.Rules(ctx, actor, org)
+	rules, err := s.Alarms.Rules(ctx, actor, org)
 	for _, rule := range rules {
 		all = append(all, choice{rule.Name, rule.Name})
 	}
@@ -92,7 +92,7 @@ func (s *server) explainAlarm(w http.ResponseWriter, r *http.Request, actor iam.
 	if device != "" {
 		chosen, err := s.deviceFinder(actor, f.Org).read(r.Context(), oneSource, device, deviceChoice{})
 		if err == nil {
-			p.Explanation, err = s.alarms.Explain(r.Context(), actor, f.Org.ID, rule, chosen.Device())
+			p.Explanation, err = s.Alarms.Explain(r.Context(), actor, f.Org.ID, rule, chosen.Device())
 		}
 		if err := p.refused(err); err != nil {
 			return err
@@ -119,7 +119,7 @@ func (s *server) showMutes(w http.ResponseWriter, r *http.Request, actor iam.Act
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	if p.Mutes, err = s.alarms.Mutes(r.Context(), actor, p.Org.ID); err != nil {
+	if p.Mutes, err = s.Alarms.Mutes(r.Context(), actor, p.Org.ID); err != nil {
 		return err
 	}
 	rules, err := s.ruleChoices(r.Context(), actor, p.Org.ID)
@@ -137,7 +137,7 @@ func (s *server) showMutes(w http.ResponseWriter, r *http.Request, actor iam.Act
 
 func (s *server) changeMutes(r *http.Request, actor iam.Actor, org auth.OrgID) error {
 	if id := posted(r, "end"); id != "" {
-		return s.alarms.Unmute(r.Context(), actor, org, id)
+		return s.Alarms.Unmute(r.Context(), actor, org, id)
 	}
 	length, err := typedDuration("for", posted(r, "for"))
 	if err != nil {
@@ -149,6 +149,6 @@ func (s *server) changeMutes(r *http.Request, actor iam.Actor, org auth.OrgID) e
 	}
 	m := alarm.Mute{Rule: r.PostFormValue("rule"), Source: chosen.Device(), Group: chosen.Group(),
 		Until: time.Now().Add(length), Comment: posted(r, "comment")}
-	_, err = s.alarms.Mute(r.Context(), actor, org, m)
+	_, err = s.Alarms.Mute(r.Context(), actor, org, m)
 	return err
 }

@@ -78,7 +78,7 @@ func (s *server) ruleForm(r *http.Request, actor iam.Actor, f frame, rule alarm.
 	if !f.MayForAll("event:receive") {
 		return x, nil
 	}
-	reader, err := s.history.Reader(ctx, actor, f.Org.ID)
+	reader, err := s.History.Reader(ctx, actor, f.Org.ID)
 	if err != nil {
 		return x, optional(err)
 	}
@@ -98,7 +98,7 @@ func (s *server) ruleForm(r *http.Request, actor iam.Actor, f frame, rule alarm.
 	// The field has the label, if saving the form turns that into the same channel again.
 	labelled := rule
 	labelled.Channel, _ = x.Labels.Of(rule)
-	if meant, err := s.alarms.ChannelFor(ctx, actor, f.Org.ID, labelled); err == nil && meant == rule.Channel {
+	if meant, err := s.Alarms.ChannelFor(ctx, actor, f.Org.ID, labelled); err == nil && meant == rule.Channel {
 		rule = labelled
 	}
 	chosen := s.deviceFinder(actor, f.Org).text(ctx, ruleDevices, newDeviceChoice(rule.Source, rule.Group, rule.Type))
@@ -205,7 +205,7 @@ func (s *server) showRule(w http.ResponseWriter, r *http.Request, actor iam.Acto
 	}
 	p.Here = "/alarms" // for the navigation
 	p.Nav = p.navigate(true)
-	rules, err := s.alarms.Rules(r.Context(), actor, p.Org.ID)
+	rules, err := s.Alarms.Rules(r.Context(), actor, p.Org.ID)
 	if err != nil {
 		return err
 	}
@@ -228,7 +228,7 @@ func (s *server) changeRule(w http.ResponseWriter, r *http.Request, actor iam.Ac
 		return showRefusal(w, r, actor, err, s.showRule, said{})
 	}
 	saved, err := s.saveWithContacts(ctx, actor, org.ID, typed, func(typed alarm.Rule) (alarm.Rule, error) {
-		return s.alarms.Update(ctx, actor, org.ID, r.PostFormValue("name"), func(rule *alarm.Rule) {
+		return s.Alarms.Update(ctx, actor, org.ID, r.PostFormValue("name"), func(rule *alarm.Rule) {
 			if !r.PostForm.Has("hours") { // the form was opened before it had a policy's fields
 				typed.Policy = rule.Policy
 			}
@@ -254,7 +254,7 @@ func (s *server) createRule(r *http.Request, actor iam.Actor, org records.Org) (
 		rule.Name = safetext.Chars(rule.PublicCondition(), 80)
 	}
 	return s.saveWithContacts(r.Context(), actor, org.ID, rule, func(rule alarm.Rule) (alarm.Rule, error) {
-		return s.alarms.Create(r.Context(), actor, org.ID, rule)
+		return s.Alarms.Create(r.Context(), actor, org.ID, rule)
 	})
 }
 
@@ -263,7 +263,7 @@ func (s *server) storedSource(r *http.Request, actor iam.Actor, org auth.OrgID) 
 	if !strings.ContainsAny(posted(r, ruleDevices.Name)+posted(r, "device"), ":/ ") {
 		return deviceChoice{}, nil // the form shows such a device with its type
 	}
-	rules, err := s.alarms.Rules(r.Context(), actor, org)
+	rules, err := s.Alarms.Rules(r.Context(), actor, org)
 	for _, rule := range rules {
 		if rule.Name == r.PostFormValue("name") {
 			return newDeviceChoice(rule.Source, "", ""), nil
@@ -300,7 +300,7 @@ func (s *server) postedRule(r *http.Request, actor iam.Actor, org records.Org) (
 	policy, err := postedPolicy(r)
 	mistakes.Add(err)
 	rule.Policy = renamed(policy, book.nameFor)
-	rule.Channel, err = s.alarms.ChannelFor(ctx, actor, org.ID, rule)
+	rule.Channel, err = s.Alarms.ChannelFor(ctx, actor, org.ID, rule)
 	if err != nil && errs.CodeOf(err) != errs.Invalid {
 		return rule, err
 	}

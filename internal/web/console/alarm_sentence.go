@@ -106,7 +106,7 @@ type addressBook struct {
 }
 
 func (s *server) addressBook(ctx context.Context, actor iam.Actor, org auth.OrgID) (book addressBook, err error) {
-	book.contacts, err = s.alerts.Contacts(ctx, actor, org)
+	book.contacts, err = s.Alerts.Contacts(ctx, actor, org)
 	if optional(err) != nil {
 		return book, err
 	}
@@ -207,7 +207,7 @@ func (s *server) saveWithContacts(
 			return
 		}
 		for _, name := range made {
-			if failed := s.alerts.DeleteContact(context.WithoutCancel(ctx), actor, org, name); failed != nil {
+			if failed := s.Alerts.DeleteContact(context.WithoutCancel(ctx), actor, org, name); failed != nil {
 				err = errors.Join(err, failed)
 			}
 		}
@@ -215,7 +215,7 @@ func (s *server) saveWithContacts(
 	for _, address := range book.newAddresses(rule.Policy) {
 		name := alert.AddressPrefix + strings.ToLower(rand.Text()[:6])
 		contact := alert.Contact{Org: org, Name: name, Format: alert.Email, Address: address, Gets: alert.GetsNamed, Severity: alert.Low}
-		if _, _, err := s.alerts.CreateContact(ctx, actor, contact); err != nil {
+		if _, _, err := s.Alerts.CreateContact(ctx, actor, contact); err != nil {
 			return rule, err
 		}
 		made[address] = name

@@ -74,7 +74,7 @@ func (s *server) showAlarms(w http.ResponseWriter, r *http.Request, actor iam.Ac
 		return err
 	}
 	p.OfRule = r.URL.Query().Get("of")
-	alarms, next, err := s.alarms.List(ctx, actor, p.Org.ID, alarm.Filter{Cleared: true, Rule: p.OfRule}, iam.Page{Limit: alarmsPerPage, After: after})
+	alarms, next, err := s.Alarms.List(ctx, actor, p.Org.ID, alarm.Filter{Cleared: true, Rule: p.OfRule}, iam.Page{Limit: alarmsPerPage, After: after})
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (s *server) showAlarms(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	if r.Header.Get("HX-Request") != "" { // a refresh uses only the alarms
 		return s.render(w, r, p.status(), "alarms.html", p)
 	}
-	if p.Rules, err = s.alarms.Rules(ctx, actor, p.Org.ID); err != nil {
+	if p.Rules, err = s.Alarms.Rules(ctx, actor, p.Org.ID); err != nil {
 		return err
 	}
 	linked := linkedRule(r.URL.Query())
@@ -93,7 +93,7 @@ func (s *server) showAlarms(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	if p.ruleForm, err = s.ruleForm(r, actor, p.frame, linked); err != nil {
 		return err
 	}
-	if p.Mutes, err = s.alarms.Mutes(ctx, actor, p.Org.ID); err != nil {
+	if p.Mutes, err = s.Alarms.Mutes(ctx, actor, p.Org.ID); err != nil {
 		return err
 	}
 	if !p.MayForAll("alert:read") {
@@ -106,12 +106,12 @@ func (s *server) showAlarms(w http.ResponseWriter, r *http.Request, actor iam.Ac
 
 func (s *server) oneAlarm(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
 	p := alarmsPage{frame: f, said: newSaid(r), One: true}
-	a, err := s.alarms.Get(r.Context(), actor, p.Org.ID, r.PathValue("id"))
+	a, err := s.Alarms.Get(r.Context(), actor, p.Org.ID, r.PathValue("id"))
 	if err != nil {
 		return err
 	}
 	p.Alarms = s.alarmDetails(r.Context(), actor, p.Org.ID, []alarm.Alarm{a})
-	if p.Notifications, err = s.alarms.Notifications(r.Context(), actor, p.Org.ID, a.ID); err != nil {
+	if p.Notifications, err = s.Alarms.Notifications(r.Context(), actor, p.Org.ID, a.ID); err != nil {
 		return err
 	}
 	p.Self = pageOf(alarmPages+a.ID, p.Org.ID)
@@ -125,7 +125,7 @@ func (s *server) changeAlarms(w http.ResponseWriter, r *http.Request, actor iam.
 	switch r.PostFormValue("do") {
 	case "acknowledge":
 		var a alarm.Alarm
-		a, err = s.alarms.Acknowledge(ctx, actor, org.ID, r.PostFormValue("id"), r.PostFormValue("comment"))
+		a, err = s.Alarms.Acknowledge(ctx, actor, org.ID, r.PostFormValue("id"), r.PostFormValue("comment"))
 		if r.PostFormValue("one") != "" {
 			back = pageOf(alarmPages+a.ID, org.ID, "done", "saved")
 		} else if r.PostFormValue("device") != "" {
@@ -139,7 +139,7 @@ func (s *server) changeAlarms(w http.ResponseWriter, r *http.Request, actor iam.
 	case "preview":
 		return s.previewRule(w, r, actor)
 	case "delete":
-		back, err = pageOf("/alarms", org.ID, "done", "deleted"), s.alarms.Delete(ctx, actor, org.ID, r.PostFormValue("rule"))
+		back, err = pageOf("/alarms", org.ID, "done", "deleted"), s.Alarms.Delete(ctx, actor, org.ID, r.PostFormValue("rule"))
 	default:
 		var rule alarm.Rule
 		rule, err = s.createRule(r, actor, org)
@@ -162,7 +162,7 @@ func (s *server) acknowledgeAlarms(w http.ResponseWriter, r *http.Request, actor
 	x := alarm.Acknowledgement{Rule: r.PostFormValue("rule"), Devices: chosen, Comment: r.PostFormValue("comment")}
 	var total int64
 	for began := time.Now(); time.Since(began) < acknowledgeTime; {
-		count, next, err := s.alarms.AcknowledgeAll(r.Context(), actor, org.ID, x)
+		count, next, err := s.Alarms.AcknowledgeAll(r.Context(), actor, org.ID, x)
 		if err != nil {
 			return showRefusal(w, r, actor, err, s.showAlarms, alarmsPage{})
 		}
@@ -182,7 +182,7 @@ func (s *server) acknowledgeAlarms(w http.ResponseWriter, r *http.Request, actor
 
 // alarmDetails explains alarms. They are shown even if the history cannot be read.
 func (s *server) alarmDetails(ctx context.Context, actor iam.Actor, org auth.OrgID, alarms []alarm.Alarm) []alarm.Detail {
-	details, err := s.alarms.Details(ctx, actor, org, alarms...)
+	details, err := s.Alarms.Details(ctx, actor, org, alarms...)
 	if err != nil {
 		s.log.ErrorContext(ctx, "read the values of alarms", "org", org, "err", err)
 	}

@@ -76,7 +76,7 @@ func (s *server) showAlerts(w http.ResponseWriter, r *http.Request, actor iam.Ac
 		return err
 	}
 	p.Tabs = alertTabs(p.Org.ID, p.State)
-	all, err := s.alerts.SystemAlerts(ctx, actor, p.Org.ID, p.State, q.Get("after"), maxShown)
+	all, err := s.Alerts.SystemAlerts(ctx, actor, p.Org.ID, p.State, q.Get("after"), maxShown)
 	if err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (s *server) showAlerts(w http.ResponseWriter, r *http.Request, actor iam.Ac
 
 // watched is the frame of a page about alerts.
 func (s *server) watched(r *http.Request, actor iam.Actor) (frame, error) {
-	if s.alerts == nil {
+	if s.Alerts == nil {
 		return frame{}, errs.E(errs.NotFound, "This server has no alerts.")
 	}
 	return s.frame(r, actor)
@@ -123,7 +123,7 @@ func (s *server) whom(ctx context.Context, actor iam.Actor, org auth.OrgID, subj
 
 // changeAlert says how far somebody is with an alert.
 func (s *server) changeAlert(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
-	_, err := s.alerts.SetState(r.Context(), actor, f.Org.ID, r.PostFormValue("id"), r.PostFormValue("state"))
+	_, err := s.Alerts.SetState(r.Context(), actor, f.Org.ID, r.PostFormValue("id"), r.PostFormValue("state"))
 	if err != nil {
 		return showRefusal(w, r, actor, err, s.showAlerts, said{})
 	}

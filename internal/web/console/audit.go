@@ -47,7 +47,7 @@ type auditRow struct {
 // names none, of the installation.
 func (s *server) audit(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	ctx := r.Context()
-	if s.record == nil {
+	if s.Audit == nil {
 		return errs.E(errs.NotFound, "This server shows no audit log.")
 	}
 	q := r.URL.Query()
@@ -63,10 +63,10 @@ func (s *server) audit(w http.ResponseWriter, r *http.Request, actor iam.Actor) 
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	if p.Checked = s.record.Checked(); p.Checked != nil {
+	if p.Checked = s.Audit.Checked(); p.Checked != nil {
 		p.Broken = errors.Is(p.Checked.Err, audit.ErrTampered)
 	}
-	if err := p.search(ctx, s.record, scope, q); err != nil {
+	if err := p.search(ctx, s.Audit, scope, q); err != nil {
 		return err
 	}
 	s.nameRecords(ctx, actor, p.frame, p.Records)
@@ -144,7 +144,7 @@ func visible(s string) string {
 
 func (s *server) exportAudit(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org := r.FormValue("org")
-	if _, err := auth.ParseOrgID(org); s.record == nil || org != "" && err != nil {
+	if _, err := auth.ParseOrgID(org); s.Audit == nil || org != "" && err != nil {
 		return s.notFound(w, r)
 	}
 	scope, err := s.registry.Orgs.MayReadAudit(r.Context(), actor, auth.OrgID(org))
@@ -152,5 +152,5 @@ func (s *server) exportAudit(w http.ResponseWriter, r *http.Request, actor iam.A
 		return err
 	}
 	file := &download{w: w, name: "audit.jsonl", contentType: "application/jsonl"}
-	return s.endDownload(r, file, s.record.Export(r.Context(), file, audit.Export{Scope: scope, Kind: audit.JSONLines}))
+	return s.endDownload(r, file, s.Audit.Export(r.Context(), file, audit.Export{Scope: scope, Kind: audit.JSONLines}))
 }

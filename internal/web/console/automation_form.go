@@ -198,7 +198,7 @@ func (s *server) addReportFields(r *http.Request, actor iam.Actor, p *automation
 	for _, name := range d.To {
 		p.Contacts = append(p.Contacts, tick{"to", name, name, true})
 	}
-	contacts, err := s.alerts.Contacts(r.Context(), actor, p.Org.ID)
+	contacts, err := s.Alerts.Contacts(r.Context(), actor, p.Org.ID)
 	for _, c := range contacts {
 		if c.Format == alert.Email && c.Name != "" && !slices.Contains(d.To, c.Name) {
 			p.Contacts = append(p.Contacts, tick{"to", c.Name, c.Name, false})

@@ -47,7 +47,7 @@ func (p backupSetupPage) Goes(scheme string) bool {
 }
 
 func (s *server) showBackupSetup(w http.ResponseWriter, r *http.Request, actor iam.Actor, p backupSetupPage) error {
-	status, err := s.backups.Status(r.Context(), actor)
+	status, err := s.Backups.Status(r.Context(), actor)
 	if err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func (s *server) setBackupKey(r *http.Request, actor iam.Actor) error {
 	if posted(r, "saved") == "" {
 		return errs.E(errs.Invalid, "confirm that you have saved the private key, because no backup can be restored without it")
 	}
-	err := s.backups.SetKey(r.Context(), actor, recipient, false)
+	err := s.Backups.SetKey(r.Context(), actor, recipient, false)
 	if err != nil && errs.CodeOf(err) == errs.Conflict {
 		return errs.E(errs.Conflict, "the server has another key already, so this one is not used. Make sure that somebody has the file of that key")
 	}
@@ -121,13 +121,13 @@ func (s *server) addBackupPlace(r *http.Request, actor iam.Actor) (string, error
 	if err != nil {
 		return "", err
 	}
-	job, err := s.backups.Create(r.Context(), actor, &to, posted(r, "take_over") != "")
+	job, err := s.Backups.Create(r.Context(), actor, &to, posted(r, "take_over") != "")
 	if err != nil {
 		return "", err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), firstBackupWait)
 	defer cancel()
-	job, err = s.backups.AwaitJob(ctx, actor, job.ID)
+	job, err = s.Backups.AwaitJob(ctx, actor, job.ID)
 	if err != nil {
 		return "", err
 	}

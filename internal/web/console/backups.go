@@ -20,13 +20,13 @@ type backupsPage struct {
 
 func (s *server) showBackups(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	p := backupsPage{said: what, At: time.Now()}
-	if p.Status, err = s.backups.Status(r.Context(), actor); err != nil {
+	if p.Status, err = s.Backups.Status(r.Context(), actor); err != nil {
 		return err
 	}
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
-	if job, err := s.backups.Job(actor, r.URL.Query().Get("job")); err == nil {
+	if job, err := s.Backups.Job(actor, r.URL.Query().Get("job")); err == nil {
 		p.Job = &job
 	}
 	return s.render(w, r, what.status(), "backups.html", p)
@@ -37,10 +37,10 @@ func (s *server) changeBackups(w http.ResponseWriter, r *http.Request, actor iam
 	switch posted(r, "do") {
 	case "now":
 		var job backup.Job
-		job, err = s.backups.Create(r.Context(), actor, nil, false)
+		job, err = s.Backups.Create(r.Context(), actor, nil, false)
 		next = "/backups?job=" + job.ID
 	case "forget":
-		err = s.backups.Forget(r.Context(), actor, r.PostFormValue("place"))
+		err = s.Backups.Forget(r.Context(), actor, r.PostFormValue("place"))
 	default:
 		err = s.setBackupRetention(r, actor)
 	}
@@ -55,7 +55,7 @@ func (s *server) setBackupRetention(r *http.Request, actor iam.Actor) error {
 	if err != nil {
 		return err
 	}
-	return s.backups.SetRetention(r.Context(), actor, keep)
+	return s.Backups.SetRetention(r.Context(), actor, keep)
 }
 
 func postedRetention(r *http.Request) (backup.Retention, error) {

@@ -39,8 +39,8 @@ func (s *server) bridgesPage(w http.ResponseWriter, r *http.Request, actor iam.A
 	}
 	for _, b := range all {
 		row := bridgeRow{Bridge: b, State: bridge.State{Status: bridge.Stopped}}
-		if s.bridges != nil {
-			row.State = s.bridges.State(b)
+		if s.Bridges != nil {
+			row.State = s.Bridges.State(b)
 		}
 		p.Bridges = append(p.Bridges, row)
 	}
@@ -76,11 +76,11 @@ func (s *server) changeBridge(r *http.Request, actor iam.Actor, org auth.OrgID) 
 	case "delete":
 		return s.registry.Applications.DeleteBridge(r.Context(), actor, org, posted(r, "bridge"))
 	}
-	if s.bridges == nil {
+	if s.Bridges == nil {
 		return errs.E(errs.NotFound, "this server runs no bridges")
 	}
 	if posted(r, "do") == "sync" {
-		return s.bridges.Sync(r.Context(), actor, org, posted(r, "bridge"))
+		return s.Bridges.Sync(r.Context(), actor, org, posted(r, "bridge"))
 	}
 	qos, err := strconv.ParseUint(posted(r, "qos"), 10, 8)
 	if err != nil {
@@ -96,6 +96,6 @@ func (s *server) changeBridge(r *http.Request, actor iam.Actor, org auth.OrgID) 
 			b.Routes = append(b.Routes, applications.BridgeRoute{Direction: posted(r, "direction"), Filter: filter, QoS: byte(qos), Local: posted(r, "local"), Remote: posted(r, "remote")})
 		}
 	}
-	_, err = s.bridges.Create(r.Context(), actor, b)
+	_, err = s.Bridges.Create(r.Context(), actor, b)
 	return err
 }

@@ -40,7 +40,7 @@ type channelRow struct {
 func (s *server) channels(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
 	ctx := r.Context()
 	p := channelsPage{frame: f, said: newSaid(r), Search: r.URL.Query().Get("q")}
-	reader, err := s.history.Reader(ctx, actor, p.Org.ID)
+	reader, err := s.History.Reader(ctx, actor, p.Org.ID)
 	if err != nil {
 		return err
 	}
@@ -154,7 +154,7 @@ func (s *server) typeChannels(w http.ResponseWriter, r *http.Request, actor iam.
 
 // displayRows returns the sorted channels of a type that have readings or settings, with what a refused form has posted.
 func (s *server) displayRows(r *http.Request, actor iam.Actor, f frame, typ string) (all []displayRow, err error) {
-	set, err := s.history.TypeDisplays(r.Context(), actor, f.Org.ID, typ)
+	set, err := s.History.TypeDisplays(r.Context(), actor, f.Org.ID, typ)
 	if err != nil {
 		return nil, err
 	}
@@ -255,5 +255,5 @@ func (s *server) setDisplays(r *http.Request, actor iam.Actor, f frame) error {
 		}
 		displays[row.Channel] = d
 	}
-	return s.history.SetTypeDisplays(r.Context(), actor, f.Org.ID, r.PostFormValue("type"), displays)
+	return s.History.SetTypeDisplays(r.Context(), actor, f.Org.ID, r.PostFormValue("type"), displays)
 }

@@ -43,14 +43,14 @@ func (s *server) checklist(ctx context.Context, actor iam.Actor, p *overviewPage
 		all = append(all, setupStep{"Set up e-mail", "Send alarms, invitations and password resets.", "/server/mail", s.registry.People.SendsMail()})
 	}
 	if p.MayForAll("alert:write") {
-		reaches, err := s.alarms.ReachesSomebody(ctx, actor, p.Org.ID)
+		reaches, err := s.Alarms.ReachesSomebody(ctx, actor, p.Org.ID)
 		if optional(err) != nil {
 			return nil, err
 		}
 		all = append(all, setupStep{"Add an alarm", "Have somebody told when a reading goes wrong.", pageOf("/alarms", p.Org.ID) + "#new-rule", reaches})
 	}
 	if p.Operator {
-		backups, err := s.backups.Status(ctx, actor)
+		backups, err := s.Backups.Status(ctx, actor)
 		if err != nil {
 			return nil, err
 		}

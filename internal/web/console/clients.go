@@ -98,8 +98,8 @@ func (s *server) brokerStats(w http.ResponseWriter, r *http.Request, actor iam.A
 		return err
 	}
 	p := statsPage{frame: f, Stats: stats}
-	if s.usageLog != nil {
-		now, err := s.usageLog.Present(r.Context(), actor, f.Org.ID)
+	if s.UsageLog != nil {
+		now, err := s.UsageLog.Present(r.Context(), actor, f.Org.ID)
 		if err != nil {
 			return err
 		}

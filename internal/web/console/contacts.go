@@ -89,7 +89,7 @@ func (s *server) showContacts(w http.ResponseWriter, r *http.Request, actor iam.
 	if p.frame, err = s.watched(r, actor); err != nil {
 		return err
 	}
-	all, err := s.alerts.Contacts(ctx, actor, p.Org.ID)
+	all, err := s.Alerts.Contacts(ctx, actor, p.Org.ID)
 	if err != nil {
 		return err
 	}
@@ -163,11 +163,11 @@ func (s *server) showContact(w http.ResponseWriter, r *http.Request, actor iam.A
 		return err
 	}
 	if p.Contact.Recipient == nil {
-		if p.Contact.Recipient, err = s.alerts.Contact(ctx, actor, p.Org.ID, r.PathValue("id")); err != nil {
+		if p.Contact.Recipient, err = s.Alerts.Contact(ctx, actor, p.Org.ID, r.PathValue("id")); err != nil {
 			return err
 		}
 	}
-	if p.Deliveries, err = s.alerts.ContactDeliveries(ctx, actor, p.Org.ID, p.Contact.ID, after, maxShown); err != nil {
+	if p.Deliveries, err = s.Alerts.ContactDeliveries(ctx, actor, p.Org.ID, p.Contact.ID, after, maxShown); err != nil {
 		return err
 	}
 	next := ""
@@ -213,7 +213,7 @@ func (s *server) createContact(w http.ResponseWriter, r *http.Request, actor iam
 	if c.Format == alert.Standard {
 		c.Format = "" // a URL of Slack or Discord overrides it
 	}
-	made, key, err := s.alerts.CreateContact(r.Context(), actor, c)
+	made, key, err := s.Alerts.CreateContact(r.Context(), actor, c)
 	if err != nil {
 		return showRefusal(w, r, actor, err, s.showNewContact, contactPage{})
 	}
@@ -238,21 +238,21 @@ func (s *server) changeContact(w http.ResponseWriter, r *http.Request, actor iam
 		if edit, err = s.postedContact(r, actor); err != nil {
 			break
 		}
-		_, err = s.alerts.UpdateContact(ctx, actor, org, id, edit)
+		_, err = s.Alerts.UpdateContact(ctx, actor, org, id, edit)
 	case "disable", "enable":
-		_, err = s.alerts.UpdateContact(ctx, actor, org, id, func(c *alert.Contact) { c.Disabled = do == "disable" })
+		_, err = s.Alerts.UpdateContact(ctx, actor, org, id, func(c *alert.Contact) { c.Disabled = do == "disable" })
 	case "test":
 		done = "tried"
-		_, err = s.alerts.TestContact(ctx, actor, org, id)
+		_, err = s.Alerts.TestContact(ctx, actor, org, id)
 	case "secret":
 		var key secret.String
-		if key, err = s.alerts.RotateSecret(ctx, actor, org, id); err != nil {
+		if key, err = s.Alerts.RotateSecret(ctx, actor, org, id); err != nil {
 			break
 		}
 		return s.showContact(w, r, actor, contactPage{said: said{Done: "The old secret also signs, for a day"}, Secret: newSecret(key)})
 	case "delete":
 		back, done = "/contacts", "deleted"
-		err = s.alerts.DeleteContact(ctx, actor, org, id)
+		err = s.Alerts.DeleteContact(ctx, actor, org, id)
 	default:
 		return s.notFound(w, r)
 	}

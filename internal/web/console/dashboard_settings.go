@@ -37,7 +37,7 @@ var linkLives = []choice{{"1", "1 day"}, {"7", "7 days"}, {"30", "30 days"}, {"9
 
 // ownGroups returns the groups all of whose devices somebody may read.
 func (s *server) ownGroups(r *http.Request, actor iam.Actor, org auth.OrgID) (all []string, err error) {
-	reader, err := s.history.Reader(r.Context(), actor, org)
+	reader, err := s.History.Reader(r.Context(), actor, org)
 	if err != nil {
 		return nil, err
 	}

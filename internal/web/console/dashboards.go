@@ -66,7 +66,7 @@ func (s *server) dashboards(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	if search := r.URL.Query().Get("q"); search != "" { // the channels had this address
 		return redirect(w, r, pageOf("/dashboards/channels", p.Org.ID, "q", search))
 	}
-	reader, err := s.history.Reader(ctx, actor, p.Org.ID)
+	reader, err := s.History.Reader(ctx, actor, p.Org.ID)
 	if err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func (s *server) createDashboard(w http.ResponseWriter, r *http.Request, actor i
 	}
 	next := pageOf("/dashboards", f.Org.ID, "done", "saved")
 	if r.PostFormValue("do") == "enable" {
-		_, err = s.history.Configure(r.Context(), actor, f.Org.ID, history.Change{Enabled: new(true)})
+		_, err = s.History.Configure(r.Context(), actor, f.Org.ID, history.Change{Enabled: new(true)})
 	} else {
 		var d dashboard.Dashboard
 		d, err = s.postedDashboard(r, actor, f)

@@ -33,10 +33,10 @@ func (s *server) showDelivery(w http.ResponseWriter, r *http.Request, actor iam.
 	if p.frame, err = s.watched(r, actor); err != nil {
 		return err
 	}
-	if p.Hook, err = s.alerts.OneWebhook(r.Context(), actor, p.Org.ID, r.PathValue("id")); err != nil {
+	if p.Hook, err = s.Alerts.OneWebhook(r.Context(), actor, p.Org.ID, r.PathValue("id")); err != nil {
 		return err
 	}
-	if p.Sent, err = s.alerts.OneDelivery(r.Context(), actor, p.Org.ID, p.Hook.ID, r.PathValue("delivery")); err != nil {
+	if p.Sent, err = s.Alerts.OneDelivery(r.Context(), actor, p.Org.ID, p.Hook.ID, r.PathValue("delivery")); err != nil {
 		return err
 	}
 	return s.render(w, r, p.status(), "delivery.html", p)
@@ -45,7 +45,7 @@ func (s *server) showDelivery(w http.ResponseWriter, r *http.Request, actor iam.
 // resend has something sent to a webhook again.
 func (s *server) resend(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
 	id, delivery := r.PathValue("id"), r.PathValue("delivery")
-	if _, err := s.alerts.Resend(r.Context(), actor, f.Org.ID, id, delivery); err != nil {
+	if _, err := s.Alerts.Resend(r.Context(), actor, f.Org.ID, id, delivery); err != nil {
 		return showRefusal(w, r, actor, err, s.showDelivery, said{})
 	}
 	return leadTo(w, r, "/contacts/"+id+"/"+delivery, f.Org.ID, "tried")

@@ -49,10 +49,10 @@ var deviceChanges = map[string]func(*server, *http.Request, iam.Actor, *devicePa
 		return "diagnostics", "asked", s.initiate(r, a, p, mgmt.FactoryReset)
 	},
 	"clear": func(s *server, r *http.Request, a iam.Actor, p *devicePage) (string, string, error) {
-		return "diagnostics", "cleared", s.fleet.Manage.ClearLog(r.Context(), a, p.managed())
+		return "diagnostics", "cleared", s.Jobs.Manage.ClearLog(r.Context(), a, p.managed())
 	},
 	"keep": func(s *server, r *http.Request, a iam.Actor, p *devicePage) (string, string, error) {
-		return "", "kept", s.fleet.Latest.Choose(r.Context(), a, p.Org.ID, lastevent.Choice{Kept: true, Days: lastevent.DefaultDays})
+		return "", "kept", s.Jobs.Latest.Choose(r.Context(), a, p.Org.ID, lastevent.Choice{Kept: true, Days: lastevent.DefaultDays})
 	},
 }
 
@@ -184,6 +184,6 @@ func (s *server) enrolDevice(r *http.Request, actor iam.Actor, p *devicePage) (s
 
 // initiate asks the device to do something.
 func (s *server) initiate(r *http.Request, actor iam.Actor, p *devicePage, action string) error {
-	_, err := s.fleet.Manage.Initiate(r.Context(), actor, p.Org.ID, mgmt.NewRequest{Action: action, Devices: []records.DeviceName{p.name()}})
+	_, err := s.Jobs.Manage.Initiate(r.Context(), actor, p.Org.ID, mgmt.NewRequest{Action: action, Devices: []records.DeviceName{p.name()}})
 	return err
 }

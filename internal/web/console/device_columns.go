@@ -89,7 +89,7 @@ func (s *server) newValueReader(ctx context.Context, actor iam.Actor, f frame) (
 	if !f.may.Has(rbac.EventReceive) {
 		return valueReader{}, nil
 	}
-	reader, err := s.history.Reader(ctx, actor, f.Org.ID)
+	reader, err := s.History.Reader(ctx, actor, f.Org.ID)
 	if err != nil {
 		return valueReader{}, optional(err)
 	}

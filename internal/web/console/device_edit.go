@@ -74,7 +74,7 @@ func (s *server) showEditDevice(w http.ResponseWriter, r *http.Request, actor ia
 		return err
 	}
 	position := input{Name: "position", Label: "Position", Hint: "Latitude and longitude, as in 53.0793, 8.8017.", Max: 60, Optional: true}
-	at, err := s.fleet.Manage.Location(r.Context(), actor, mgmt.Name{Org: d.Org, Type: d.Type, ID: d.ID})
+	at, err := s.Jobs.Manage.Location(r.Context(), actor, mgmt.Name{Org: d.Org, Type: d.Type, ID: d.ID})
 	if optional(err) != nil {
 		return err
 	}
@@ -166,7 +166,7 @@ func (s *server) saveDevice(r *http.Request, actor iam.Actor, d mgmt.Name) error
 	if err != nil || !moved {
 		return err
 	}
-	_, err = s.fleet.Manage.SetLocation(r.Context(), actor, d, mgmt.Location{Place: place})
+	_, err = s.Jobs.Manage.SetLocation(r.Context(), actor, d, mgmt.Location{Place: place})
 	return err
 }
 

@@ -42,7 +42,7 @@ func historyCSVForm(r *http.Request, b *board) csvForm {
 
 func (s *server) sheets(r *http.Request, org auth.OrgID) *sheets.Request {
 	return &sheets.Request{
-		Access: s.registry.Access, Devices: s.registry.Devices, Inventory: s.Inventory, History: s.history, Alarms: s.alarms,
+		Access: s.registry.Access, Devices: s.registry.Devices, Inventory: s.Inventory, History: s.History, Alarms: s.Alarms,
 		Org: org, Authenticate: func() (iam.Actor, error) { return s.session(r) },
 	}
 }

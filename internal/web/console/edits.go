@@ -119,14 +119,14 @@ func readEdits(r *http.Request) error {
 func (s *server) whoChanged(r *http.Request, actor iam.Actor, from pageform.Source) string {
 	const unknown = "Somebody"
 	f, err := s.frame(r, actor)
-	if err != nil || s.record == nil {
+	if err != nil || s.Audit == nil {
 		return unknown
 	}
 	scope := audit.Scope{Org: f.Org.ID}
 	if r.FormValue("org") == "" && actor.Admin {
 		scope.Org = ""
 	}
-	records, _, err := s.record.Search(r.Context(), scope, audit.Filter{From: from.At}, audit.Page{Limit: maxRecords})
+	records, _, err := s.Audit.Search(r.Context(), scope, audit.Filter{From: from.At}, audit.Page{Limit: maxRecords})
 	if err != nil {
 		return unknown
 	}

@@ -135,7 +135,7 @@ func (s *server) subscribe(ctx context.Context, org records.Org, one records.Dev
 		}
 		subscriptions = append(subscriptions, engine.Subscription{Filter: filter})
 	}
-	c, err := s.engine.Claim(ctx, engine.Claim{
+	c, err := s.Engine.Claim(ctx, engine.Claim{
 		ID:    engine.SessionID{Owner: auth.Principal{Org: org.ID, Kind: auth.System, ID: "console"}, Client: request()},
 		Clean: true, Sink: f,
 	})

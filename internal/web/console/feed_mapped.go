@@ -29,7 +29,7 @@ func (s *server) mapFeed(ctx context.Context, f *feed, org auth.OrgID, one recor
 	}
 	f.topics = topics
 	if len(topics.Mapped()) > 0 {
-		f.viewer, err = s.history.Mapper.Viewer(ctx, org, topics)
+		f.viewer, err = s.History.Mapper.Viewer(ctx, org, topics)
 	}
 	if one != (records.DeviceName{}) {
 		f.only = one.Type + ":" + one.ID

@@ -43,7 +43,7 @@ func (s *server) showFormula(w http.ResponseWriter, r *http.Request, actor iam.A
 		return err
 	}
 	p.Type, p.Channel = r.FormValue("type"), strings.TrimSpace(r.FormValue("channel"))
-	displays, err := s.history.TypeDisplays(ctx, actor, p.Org.ID, p.Type)
+	displays, err := s.History.TypeDisplays(ctx, actor, p.Org.ID, p.Type)
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (s *server) showFormula(w http.ResponseWriter, r *http.Request, actor iam.A
 	if r.PostFormValue("stored") == "replace" {
 		p.Past[1].Choices = append(p.Past[1].Choices, choice{"delete", "Delete them, and compute them anew"})
 	}
-	jobs, err := s.history.Backfills(ctx, actor, p.Org.ID, p.Type)
+	jobs, err := s.History.Backfills(ctx, actor, p.Org.ID, p.Type)
 	if optional(err) != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (s *server) changeFormula(w http.ResponseWriter, r *http.Request, actor iam
 	switch r.PostFormValue("do") {
 	case "try":
 		var trial history.FormulaTrial
-		trial, err = s.history.TryFormula(ctx, actor, f.Org.ID, typ, channel, postedFormula(r), posted(r, "device"))
+		trial, err = s.History.TryFormula(ctx, actor, f.Org.ID, typ, channel, postedFormula(r), posted(r, "device"))
 		p.Trial = &trial
 	case "past":
 		outcome = "" // the job shows its state
@@ -137,7 +137,7 @@ func (s *server) changeFormula(w http.ResponseWriter, r *http.Request, actor iam
 // saveFormula removes the formula if the form has none. The channel's other settings stay.
 func (s *server) saveFormula(r *http.Request, actor iam.Actor, org auth.OrgID) error {
 	typ, channel := r.PostFormValue("type"), posted(r, "channel")
-	displays, err := s.history.TypeDisplays(r.Context(), actor, org, typ)
+	displays, err := s.History.TypeDisplays(r.Context(), actor, org, typ)
 	if err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (s *server) saveFormula(r *http.Request, actor iam.Actor, org auth.OrgID) e
 	if err := d.Check(); err != nil { // without the channel's name before it, so that it is shown at its field
 		return err
 	}
-	return s.history.SetTypeDisplays(r.Context(), actor, org, typ, map[string]history.Display{channel: d})
+	return s.History.SetTypeDisplays(r.Context(), actor, org, typ, map[string]history.Display{channel: d})
 }
 
 func (s *server) startBackfill(r *http.Request, actor iam.Actor, org auth.OrgID) error {
@@ -163,7 +163,7 @@ func (s *server) startBackfill(r *http.Request, actor iam.Actor, org auth.OrgID)
 	}
 	typ, channel, since, stored := r.PostFormValue("type"), posted(r, "channel"), time.Now().Add(-ago), posted(r, "stored")
 	if stored == "replace" {
-		found, err := s.history.PreviewReplace(r.Context(), actor, org, typ, channel, since)
+		found, err := s.History.PreviewReplace(r.Context(), actor, org, typ, channel, since)
 		if err != nil {
 			return err
 		}
@@ -171,6 +171,6 @@ func (s *server) startBackfill(r *http.Request, actor iam.Actor, org auth.OrgID)
 			return errs.E(errs.Conflict, "this deletes %s, also imported ones; to go on, choose to delete them", found)
 		}
 	}
-	_, err = s.history.StartBackfill(r.Context(), actor, org, typ, channel, since, stored == "replace" || stored == "delete")
+	_, err = s.History.StartBackfill(r.Context(), actor, org, typ, channel, since, stored == "replace" || stored == "delete")
 	return err
 }

@@ -54,7 +54,7 @@ func (s *server) importReadings(w http.ResponseWriter, r *http.Request, actor ia
 	if err != nil {
 		err = errs.E(errs.Invalid, "the time zone must be one such as UTC, Europe/Berlin or +01:00")
 	} else {
-		report, err = s.history.ImportFile(ctx, actor, org.ID, upload)
+		report, err = s.History.ImportFile(ctx, actor, org.ID, upload)
 	}
 	answer, err := describeImport(report, err)
 	if err != nil {

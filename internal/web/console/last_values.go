@@ -20,7 +20,7 @@ func (s *server) lastValues(ctx context.Context, actor iam.Actor, f frame, limit
 	if len(devices) == 0 || !f.may.Has(rbac.EventReceive) {
 		return all, nil
 	}
-	reader, err := s.history.Reader(ctx, actor, f.Org.ID)
+	reader, err := s.History.Reader(ctx, actor, f.Org.ID)
 	if err != nil {
 		return all, optional(err)
 	}

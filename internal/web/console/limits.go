@@ -39,9 +39,6 @@ type limitRow struct {
 // is used.
 func (s *server) limits(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	ctx := r.Context()
-	if s.usage == nil || s.limitEvents == nil {
-		return errs.E(errs.NotFound, "This server does not record usage.")
-	}
 	p := limitsPage{said: what}
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
@@ -50,7 +47,7 @@ func (s *server) limits(w http.ResponseWriter, r *http.Request, actor iam.Actor,
 	if err != nil {
 		return err
 	}
-	used, err := s.usage(ctx, p.Org.ID, "")
+	used, err := s.Meter.Usage(ctx, p.Org.ID, "")
 	if err != nil {
 		return err
 	}
@@ -58,7 +55,7 @@ func (s *server) limits(w http.ResponseWriter, r *http.Request, actor iam.Actor,
 		used = nil
 	}
 	p.Limits = limitRows(set.Effective(s.base), set.Org, used, func(quota.Limit) bool { return true })
-	p.Events, err = s.registry.Limits.LimitEvents(ctx, actor, p.Org.ID, auth.Principal{}, s.limitEvents(p.Org.ID))
+	p.Events, err = s.registry.Limits.LimitEvents(ctx, actor, p.Org.ID, auth.Principal{}, s.Meter.LimitEvents(p.Org.ID))
 	if p.Hidden = err != nil; p.Hidden && errs.CodeOf(err) != errs.Denied {
 		return err
 	}

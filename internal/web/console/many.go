@@ -119,7 +119,7 @@ func (s *server) showMany(w http.ResponseWriter, r *http.Request, actor iam.Acto
 	if p.Deed, ok = deedOf(n.Action.Do); !ok || !p.May(bulk.Actions[n.Action.Do].String()) {
 		return errs.E(errs.Denied, "Your role does not allow you to do that with devices.")
 	}
-	if p.Chosen, err = s.fleet.Choose(ctx, actor, p.Org.ID, n); err != nil {
+	if p.Chosen, err = s.Jobs.Choose(ctx, actor, p.Org.ID, n); err != nil {
 		return err
 	}
 	p.All, p.Devices, p.Filter = q.Get("all") != "", q["device"], hiddenFilter(n.Filter)
@@ -152,7 +152,7 @@ func (s *server) doMany(w http.ResponseWriter, r *http.Request, actor iam.Actor,
 		return err
 	}
 	r = collectWarnings(r)
-	j, err := s.fleet.Begin(r.Context(), actor, org.ID, n)
+	j, err := s.Jobs.Begin(r.Context(), actor, org.ID, n)
 	if err != nil {
 		var p manyPage
 		if err := p.refused(err); err != nil {
@@ -216,7 +216,7 @@ type jobsPage struct {
 
 func (s *server) jobs(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
 	p := jobsPage{frame: f}
-	all, err := s.fleet.Jobs(r.Context(), actor, p.Org.ID, r.URL.Query().Get("after"), devicesPerPage+1)
+	all, err := s.Jobs.Jobs(r.Context(), actor, p.Org.ID, r.URL.Query().Get("after"), devicesPerPage+1)
 	if err != nil {
 		return err
 	}
@@ -246,7 +246,7 @@ func (p jobPage) Needs() string { return bulk.Actions[p.Job.Action.Do].String() 
 
 func (s *server) job(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
 	p := jobPage{frame: f, said: newSaid(r)}
-	if p.Job.Job, p.Failures, err = s.fleet.Job(r.Context(), actor, p.Org.ID, r.URL.Query().Get("job")); err != nil {
+	if p.Job.Job, p.Failures, err = s.Jobs.Job(r.Context(), actor, p.Org.ID, r.URL.Query().Get("job")); err != nil {
 		return err
 	}
 	p.Address = pageOf("/devices/jobs/one", p.Org.ID, "job", p.Job.ID)
@@ -254,7 +254,7 @@ func (s *server) job(w http.ResponseWriter, r *http.Request, actor iam.Actor, f 
 }
 
 func (s *server) cancelJob(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
-	if err := s.fleet.Cancel(r.Context(), actor, org.ID, r.PostFormValue("job")); err != nil {
+	if err := s.Jobs.Cancel(r.Context(), actor, org.ID, r.PostFormValue("job")); err != nil {
 		return err
 	}
 	return redirect(w, r, pageOf("/devices/jobs/one", org.ID, "job", r.PostFormValue("job")))

@@ -46,7 +46,7 @@ func (s *server) messageLink(title string, act linkAction) func(http.ResponseWri
 }
 
 func (s *server) acknowledgeByLink(r *http.Request, p *linkPage, org auth.OrgID, id, proof string) error {
-	a, err := s.alarms.Linked(r.Context(), org, id, proof)
+	a, err := s.Alarms.Linked(r.Context(), org, id, proof)
 	if err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func (s *server) acknowledgeByLink(r *http.Request, p *linkPage, org auth.OrgID,
 	if r.Method != http.MethodPost || a.State != alarm.Active {
 		return nil
 	}
-	if err := s.alarms.AcknowledgeLinked(r.Context(), org, id, proof, address(r)); err != nil {
+	if err := s.Alarms.AcknowledgeLinked(r.Context(), org, id, proof, address(r)); err != nil {
 		return err
 	}
 	p.Done = true
@@ -63,11 +63,11 @@ func (s *server) acknowledgeByLink(r *http.Request, p *linkPage, org auth.OrgID,
 
 func (s *server) confirmByLink(r *http.Request, p *linkPage, org auth.OrgID, id, proof string) error {
 	if r.Method == http.MethodPost {
-		if err := s.alerts.Confirm(r.Context(), org, id, proof, address(r)); err != nil {
+		if err := s.Alerts.Confirm(r.Context(), org, id, proof, address(r)); err != nil {
 			return err
 		}
 	}
-	c, err := s.alerts.ContactToConfirm(r.Context(), org, id, proof)
+	c, err := s.Alerts.ContactToConfirm(r.Context(), org, id, proof)
 	if err != nil {
 		return err
 	}
@@ -78,11 +78,11 @@ func (s *server) confirmByLink(r *http.Request, p *linkPage, org auth.OrgID, id,
 // unsubscribeByLink also serves mail programs, which post by themselves (RFC 8058).
 func (s *server) unsubscribeByLink(r *http.Request, p *linkPage, org auth.OrgID, id, proof string) error {
 	if r.Method != http.MethodPost {
-		err := s.alerts.CheckUnsubscribe(r.Context(), org, id, proof)
+		err := s.Alerts.CheckUnsubscribe(r.Context(), org, id, proof)
 		p.verified = err == nil
 		return err
 	}
-	if err := s.alerts.Unsubscribe(r.Context(), org, id, proof, address(r)); err != nil {
+	if err := s.Alerts.Unsubscribe(r.Context(), org, id, proof, address(r)); err != nil {
 		return err
 	}
 	p.Done, p.verified = true, true

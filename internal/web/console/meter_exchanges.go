@@ -65,7 +65,7 @@ func (s *server) exchangeHint(r *http.Request, actor iam.Actor, org auth.OrgID, 
 	if device == "" || channel == "" {
 		return general, nil
 	}
-	reader, err := s.history.Reader(r.Context(), actor, org)
+	reader, err := s.History.Reader(r.Context(), actor, org)
 	if err != nil {
 		return "", err
 	}
@@ -115,7 +115,7 @@ func (s *server) createExchange(r *http.Request, actor iam.Actor, org auth.OrgID
 	if len(mistakes) == 0 {
 		return s.Dashboards.CreateExchange(r.Context(), actor, org, x)
 	}
-	reader, err := s.history.Reader(r.Context(), actor, org)
+	reader, err := s.History.Reader(r.Context(), actor, org)
 	if err != nil {
 		return x, err
 	}

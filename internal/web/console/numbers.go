@@ -39,9 +39,6 @@ func optional(err error) error {
 
 // tight returns the limits that an organisation is closest to, from 1% upwards.
 func (s *server) tight(ctx context.Context, actor iam.Actor, org auth.OrgID) ([]share, error) {
-	if s.usage == nil {
-		return nil, nil
-	}
 	set, err := s.registry.Limits.OrgLimits(ctx, actor, org)
 	if err != nil {
 		return nil, optional(err)
@@ -49,7 +46,7 @@ func (s *server) tight(ctx context.Context, actor iam.Actor, org auth.OrgID) ([]
 	if set.HideUsage {
 		return nil, nil
 	}
-	used, err := s.usage(ctx, org, "")
+	used, err := s.Meter.Usage(ctx, org, "")
 	if err != nil {
 		return nil, err
 	}
@@ -77,14 +74,14 @@ type past struct {
 
 // numbers returns what an organisation used in the last hour, day or month.
 func (s *server) numbers(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	if s.usageLog == nil {
+	if s.UsageLog == nil {
 		return errs.E(errs.NotFound, "This server does not record usage.")
 	}
 	org, err := s.queryOrg(r, actor)
 	if err != nil {
 		return err
 	}
-	all, each, err := s.usageLog.Over(r.Context(), actor, org.ID, r.URL.Query().Get("over"))
+	all, each, err := s.UsageLog.Over(r.Context(), actor, org.ID, r.URL.Query().Get("over"))
 	if err != nil {
 		return err
 	}
@@ -122,10 +119,10 @@ func (s *server) liveNumbers(w http.ResponseWriter, r *http.Request, actor iam.A
 	if err != nil {
 		return err
 	}
-	if s.usageLog == nil {
+	if s.UsageLog == nil {
 		return errs.E(errs.NotFound, "This server does not record usage.")
 	}
-	if _, err := s.usageLog.Present(r.Context(), actor, org.ID); err != nil {
+	if _, err := s.UsageLog.Present(r.Context(), actor, org.ID); err != nil {
 		return err
 	}
 	if !s.streams.enter(actor.Principal.ID) {
@@ -141,7 +138,7 @@ func (s *server) liveNumbers(w http.ResponseWriter, r *http.Request, actor iam.A
 	defer watch.Wait()
 	defer cancel(nil)
 	may := func(ctx context.Context, actor iam.Actor, org auth.OrgID) error {
-		_, err := s.usageLog.Present(ctx, actor, org)
+		_, err := s.UsageLog.Present(ctx, actor, org)
 		return err
 	}
 	watch.Go(func() { s.watch(ctx, cancel, out, reader{actor, token, address(r), org.ID, may}, nil) })
@@ -159,7 +156,7 @@ func (s *server) pumpNumbers(ctx context.Context, out *stream, actor iam.Actor, 
 	next := time.NewTicker(numbersEvery)
 	defer next.Stop()
 	for {
-		m, err := s.usageLog.Present(ctx, actor, org)
+		m, err := s.UsageLog.Present(ctx, actor, org)
 		if err != nil { // the browser comes again, and is told why
 			return
 		}

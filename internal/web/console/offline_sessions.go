@@ -66,7 +66,7 @@ func (s *server) deleteOfflineSessions(r *http.Request, actor iam.Actor, org aut
 
 // deleteOffline deletes or, with dryRun, describes the sessions that the form selects.
 func (s *server) deleteOffline(r *http.Request, actor iam.Actor, org auth.OrgID, dryRun bool) (queueadmin.Offline, error) {
-	if s.queues == nil {
+	if s.Queues == nil {
 		return queueadmin.Offline{}, errs.E(errs.NotFound, "this server keeps no sessions")
 	}
 	filter := queueadmin.OfflineFilter{User: r.FormValue("user")}
@@ -77,5 +77,5 @@ func (s *server) deleteOffline(r *http.Request, actor iam.Actor, org auth.OrgID,
 		}
 		filter.For = period
 	}
-	return s.queues.DeleteOffline(r.Context(), actor, org, filter, dryRun)
+	return s.Queues.DeleteOffline(r.Context(), actor, org, filter, dryRun)
 }

@@ -146,7 +146,7 @@ func (s *server) deviceStatus(ctx context.Context, actor iam.Actor, p *devicePag
 		return err
 	}
 	own := alarm.Filter{Sources: []string{p.Type + ":" + p.ID}}
-	alarms, _, err := s.alarms.List(ctx, actor, p.Org.ID, own, iam.Page{Limit: maxDeviceAlarms})
+	alarms, _, err := s.Alarms.List(ctx, actor, p.Org.ID, own, iam.Page{Limit: maxDeviceAlarms})
 	if optional(err) != nil {
 		return err
 	}
@@ -188,10 +188,10 @@ func (s *server) deviceNow(r *http.Request, actor iam.Actor, p *devicePage) (err
 	if err != nil {
 		return err
 	}
-	if p.Session, err = s.engine.Stats(ctx, p.Device.Principal()); err != nil {
+	if p.Session, err = s.Engine.Stats(ctx, p.Device.Principal()); err != nil {
 		return err
 	}
-	at, err := s.fleet.Manage.Location(ctx, actor, p.managed())
+	at, err := s.Jobs.Manage.Location(ctx, actor, p.managed())
 	if err == nil {
 		p.Location = &at
 	} else if optional(err) != nil {
@@ -207,7 +207,7 @@ func (s *server) deviceNow(r *http.Request, actor iam.Actor, p *devicePage) (err
 		return nil
 	}
 	p.Live = true
-	kept, err := s.fleet.Latest.Events(ctx, actor, p.Org.ID, p.Device.Type, p.Device.ID, "")
+	kept, err := s.Jobs.Latest.Events(ctx, actor, p.Org.ID, p.Device.Type, p.Device.ID, "")
 	if p.Kept = err == nil; err != nil && errs.CodeOf(err) != errs.NotFound {
 		return err
 	}
@@ -258,7 +258,7 @@ func (s *server) deviceActivity(r *http.Request, actor iam.Actor, p *devicePage)
 		return err
 	}
 	p.Refusals = p.Refusals[:min(len(p.Refusals), maxEvents)]
-	if s.record == nil || !p.May("audit:read") {
+	if s.Audit == nil || !p.May("audit:read") {
 		return nil
 	}
 	scope, err := s.registry.Orgs.MayReadAudit(ctx, actor, p.Org.ID)
@@ -268,7 +268,7 @@ func (s *server) deviceActivity(r *http.Request, actor iam.Actor, p *devicePage)
 		}
 		return err
 	}
-	records, _, err := s.record.Search(ctx, scope, audit.Filter{Target: p.Device.Type + ":" + p.Device.ID}, audit.Page{Limit: maxRecords})
+	records, _, err := s.Audit.Search(ctx, scope, audit.Filter{Target: p.Device.Type + ":" + p.Device.ID}, audit.Page{Limit: maxRecords})
 	for _, x := range records {
 		p.Records = append(p.Records, newAuditRow(x))
 	}
@@ -284,45 +284,42 @@ func (s *server) deviceCertificates(r *http.Request, actor iam.Actor, p *deviceP
 // deviceDiagnostics is what it says about itself, and what it was asked to do.
 func (s *server) deviceDiagnostics(r *http.Request, actor iam.Actor, p *devicePage) error {
 	ctx, name := r.Context(), p.managed()
-	m, err := s.fleet.Manage.Managed(ctx, actor, name)
+	m, err := s.Jobs.Manage.Managed(ctx, actor, name)
 	if err == nil {
 		p.Managed = &m
 	} else if errs.CodeOf(err) != errs.NotFound {
 		return err
 	}
-	at, err := s.fleet.Manage.Location(ctx, actor, name)
+	at, err := s.Jobs.Manage.Location(ctx, actor, name)
 	if err == nil {
 		p.Location = &at
 	} else if errs.CodeOf(err) != errs.NotFound {
 		return err
 	}
-	if p.Log, err = s.fleet.Manage.Log(ctx, actor, name); err != nil {
+	if p.Log, err = s.Jobs.Manage.Log(ctx, actor, name); err != nil {
 		return err
 	}
 	p.Log = p.Log[:min(len(p.Log), maxRecords)]
-	if p.ErrorCodes, err = s.fleet.Manage.ErrorCodes(ctx, actor, name); err != nil {
+	if p.ErrorCodes, err = s.Jobs.Manage.ErrorCodes(ctx, actor, name); err != nil {
 		return err
 	}
-	p.Requests, err = s.fleet.Manage.Asked(ctx, actor, name, maxRecords)
+	p.Requests, err = s.Jobs.Manage.Asked(ctx, actor, name, maxRecords)
 	return err
 }
 
 // deviceLimits is what it uses of its limits, and which it reached.
 func (s *server) deviceLimits(r *http.Request, actor iam.Actor, p *devicePage) error {
-	if s.clientUsage == nil || s.limitEvents == nil {
-		return errs.E(errs.NotFound, "This server does not record usage.")
-	}
 	ctx, who := r.Context(), p.Device.Principal()
 	set, err := s.registry.Limits.ClientLimits(ctx, actor, who)
 	if err != nil {
 		return err
 	}
-	used, err := s.clientUsage(ctx, who)
+	used, err := s.Meter.ClientUsage(ctx, who)
 	if err != nil {
 		return err
 	}
 	p.Limits = limitRows(set.Effective(s.base), set.Type.Over(set.Kind), used, quota.Limit.OfClient)
-	p.Reached, err = s.registry.Limits.LimitEvents(ctx, actor, who.Org, who, s.limitEvents(who.Org))
+	p.Reached, err = s.registry.Limits.LimitEvents(ctx, actor, who.Org, who, s.Meter.LimitEvents(who.Org))
 	p.Reached = p.Reached[:min(len(p.Reached), maxEvents)]
 	return err
 }

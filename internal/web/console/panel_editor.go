@@ -212,7 +212,7 @@ func (s *server) fillEditor(r *http.Request, actor iam.Actor, p *panelPage) erro
 
 // fillScopes lists the devices, types and groups that a source can name.
 func (s *server) fillScopes(r *http.Request, actor iam.Actor, p *panelPage) error {
-	reader, err := s.history.Reader(r.Context(), actor, p.Org.ID)
+	reader, err := s.History.Reader(r.Context(), actor, p.Org.ID)
 	if err != nil {
 		return err
 	}

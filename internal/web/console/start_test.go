@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"io"
-	"iter"
 	"log/slog"
 	"net"
 	"net/http"
@@ -13,7 +12,6 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -24,34 +22,28 @@ import (
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/device/bulk"
 	"github.com/keepmq/keepmq/internal/device/lastevent"
-	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/oidc"
 	"github.com/keepmq/keepmq/internal/iam/oidc/oidctest"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
-	"github.com/keepmq/keepmq/internal/integration/bridge"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
-	"github.com/keepmq/keepmq/internal/operations/backup"
-	"github.com/keepmq/keepmq/internal/operations/brokeradmin"
 	"github.com/keepmq/keepmq/internal/operations/orgconfig"
 	"github.com/keepmq/keepmq/internal/operations/packettrace"
-	"github.com/keepmq/keepmq/internal/operations/queueadmin"
 	"github.com/keepmq/keepmq/internal/operations/usage"
-	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
 	"github.com/keepmq/keepmq/internal/services"
+	"github.com/keepmq/keepmq/internal/services/servicestest"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
-	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 	"github.com/keepmq/keepmq/internal/web/api"
 	"github.com/keepmq/keepmq/internal/web/console"
@@ -66,7 +58,7 @@ type fixture struct {
 	handler  http.Handler
 	client   *http.Client // follows no redirects and keeps cookies
 	registry *registry.Registry
-	services services.Set
+	services *services.Set
 	engine   engine.Engine
 	first    registry.BootstrapResult
 	stop     chan struct{}
@@ -91,6 +83,17 @@ func must(t testing.TB, err error) {
 	}
 }
 
+// fixedUsage reports the same usage at any time.
+type fixedUsage struct{ services.Meter }
+
+func (fixedUsage) Usage(context.Context, auth.OrgID, string) (map[quota.Limit]int64, error) {
+	return map[quota.Limit]int64{quota.OrgConnections: 12}, nil
+}
+
+func (fixedUsage) ClientUsage(context.Context, auth.Principal) (map[quota.Limit]int64, error) {
+	return map[quota.Limit]int64{quota.ClientQueue: 4242}, nil
+}
+
 func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 
 func start(t testing.TB) *fixture { return startWith(t, console.StreamTimes{}) }
@@ -112,61 +115,40 @@ func startWith(t testing.TB, times console.StreamTimes) *fixture {
 	f.engine = e
 	f.db, f.record = db, base.Audit
 	f.provider = oidctest.New(t)
-	f.alerts = alert.New(alert.Config{DB: db, Ring: ring, Access: f.registry.Access, Certificates: f.registry.Certificates, Members: f.registry.Members, People: f.registry.People, Webhooks: webhook.New(webhook.Guard{Allowed: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}, nil), Log: log})
-	f.presence = presence.New(presence.Config{DB: db, DeviceRegistry: f.registry.Devices, Log: log, Carried: func() iter.Seq2[auth.OrgID, int64] { return func(func(auth.OrgID, int64) bool) {} }})
-	f.fleet = bulk.New(bulk.Config{DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Locks: f.registry.Locks, Presence: f.presence, Log: log,
-		Manage: mgmt.New(mgmt.Config{DB: db, Devices: f.registry.Devices, Engine: e, Log: log}), Latest: lastevent.New(lastevent.Config{DB: db, Devices: f.registry.Devices, Engine: e, Ring: ring, Log: log})})
-	f.latest = f.fleet.Latest
 	f.watched = make(chan packettrace.Watch, 9)
-	traces := packettrace.New(packettrace.Config{DB: db, Devices: f.registry.Devices, RefusalLog: f.registry.RefusalLog, Log: log, Observe: func(w packettrace.Watch) func() {
-		f.watched <- w
-		return func() {}
-	}})
-	readings, err := tsdb.Open(tsdb.Options{Dir: filepath.Join(base.Dir, "history"), Log: log,
-		Sealer: func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }})
-	must(t, err)
-	t.Cleanup(func() { must(t, readings.Close()) })
-	f.readings = readings
-	past := history.New(history.Config{DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Engine: e, Store: readings, Log: log})
-	f.alarms = alarm.New(alarm.Config{DB: db, Access: f.registry.Access, Devices: f.registry.Devices, Orgs: f.registry.Orgs, History: past, Alerts: f.alerts, Log: log})
-	backups, err := backup.Open(t.Context(), backup.Config{Stores: backup.Stores{DB: db, Ring: ring}, Registry: f.registry})
-	must(t, err)
 	idle, err := broker.New(broker.Config{Verifier: f.registry.Verifier, Engine: e, TLS: func() *tls.Config { return new(tls.Config) }})
 	must(t, err)
 	f.brokers.Brokers = idle
-	blobs, err := blob.Open(filepath.Join(base.Dir, "artifacts"), ring)
-	must(t, err)
-	shared := services.New(services.Config{DB: db, Blobs: blobs, Ring: ring, Registry: f.registry, Engine: e.Engine, Log: log, Audit: base.Audit,
-		Alerts: f.alerts, History: past, Alarms: f.alarms, Presence: f.presence, Manage: f.fleet.Manage, ConsoleURL: func() string { return f.url },
-		Brokers: func() brokeradmin.Brokers { return &f.brokers }})
-	f.fleet.Inventory = shared.Inventory
-	f.services = shared
+	shared := servicestest.New(t, base, services.Config{
+		LimitLog: f.events,
+		Webhooks: webhook.New(webhook.Guard{Allowed: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}, nil),
+		URL:      func() string { return f.url },
+	}, services.Process{
+		Stores:  services.Stores{Engine: e.Engine},
+		Brokers: func() services.Brokers { return &f.brokers },
+		Observe: func(w packettrace.Watch) func() {
+			f.watched <- w
+			return func() {}
+		},
+	})
+	shared.Meter = fixedUsage{shared.Meter}
+	shared.UsageLog.One = func(auth.OrgID) usage.Counters { return usage.Counters{Connections: 4321} }
+	f.services, f.alerts, f.alarms, f.fleet = shared, shared.Alerts, shared.Alarms, shared.Jobs
+	f.presence, f.latest, f.readings = shared.Presence, shared.Latest, shared.Readings.(*tsdb.Store)
 	// The API gives the configuration service its client. Few tests need that, and it takes long to build.
-	inner := shared
+	inner := *shared
 	inner.Configuration, inner.Exports = new(orgconfig.Service), nil
 	buildAPI := sync.OnceFunc(func() {
-		api.New(api.Config{Services: inner, Registry: f.registry, Alerts: f.alerts, History: past, Alarms: f.alarms, Presence: f.presence,
-			Audit: base.Audit, CA: base.CA, Log: log})
+		api.New(api.Config{Services: &inner, CA: base.CA, Log: log})
 	})
 	shared.Configuration.Connect = func(a iam.Actor) *client.Client { return inner.Configuration.Connect(a) }
 	shared.Configuration.OpenAPI = func() []byte {
 		buildAPI()
 		return inner.Configuration.OpenAPI()
 	}
-	h, err := console.NewWith(console.Config{Backups: backups, History: past, Alarms: f.alarms, Standings: base.CA.Standings, Trace: traces, Fleet: f.fleet,
-		Services: shared,
-		Queues:   &queueadmin.Service{DB: db, Access: f.registry.Access, OrgLimits: f.registry.Limits, Engine: e},
-		Bridges:  bridge.New(bridge.Config{Applications: f.registry.Applications, Verifier: f.registry.Verifier, Log: log}), // never run, so nothing is dialled
-		Registry: f.registry, Alerts: f.alerts, OIDC: oidc.New(f.provider.Client()), Seal: ring, Engine: e, Audit: base.Audit, Log: log, Stop: f.stop,
-		UsageLog: usage.New(usage.Config{DB: db, Devices: f.registry.Devices, Log: log, Synced: func() engine.Tally { return engine.Tally{} },
-			One: func(auth.OrgID) usage.Counters { return usage.Counters{Connections: 4321} }}),
-		Usage: func(context.Context, auth.OrgID, string) (map[quota.Limit]int64, error) {
-			return map[quota.Limit]int64{quota.OrgConnections: 12}, nil
-		},
-		ClientUsage: func(_ context.Context, p auth.Principal) (map[quota.Limit]int64, error) {
-			return map[quota.Limit]int64{quota.ClientQueue: 4242}, nil
-		},
-		LimitEvents: func(org auth.OrgID) []quota.Event { return f.events.Events(string(org)) }}, times)
+	h, err := console.NewWith(console.Config{
+		Services: shared, Standings: base.CA.Standings, OIDC: oidc.New(f.provider.Client()), Seal: ring, Log: log, Stop: f.stop,
+	}, times)
 	must(t, err)
 
 	s := httptest.NewUnstartedServer(inflight.Drain(h))
@@ -268,7 +250,7 @@ func (f *fixture) publish(t testing.TB, org auth.OrgID, name, payload string) {
 
 // idleBrokers is a broker without a listener. A test may have it list one connection.
 type idleBrokers struct {
-	brokeradmin.Brokers
+	services.Brokers
 	client atomic.Pointer[broker.Client]
 }
 

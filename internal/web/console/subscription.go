@@ -22,7 +22,7 @@ func (s *server) subscriptionForms(ctx context.Context, actor iam.Actor, f frame
 	if !s.registry.People.SendsMail() {
 		return nil, nil
 	}
-	choices, err := s.alerts.Choices(ctx, actor)
+	choices, err := s.Alerts.Choices(ctx, actor)
 	if err != nil {
 		return nil, optional(err)
 	}
@@ -66,10 +66,10 @@ func (s *server) saveSubscription(r *http.Request, actor iam.Actor, org auth.Org
 	if r.PostForm.Has("hours") {
 		c.Hours = new(posted(r, "hours"))
 	}
-	if err := s.alerts.Choose(r.Context(), actor, c); err != nil || c.Often == alert.Never {
+	if err := s.Alerts.Choose(r.Context(), actor, c); err != nil || c.Often == alert.Never {
 		return "", err
 	}
-	return s.alerts.MailWarning(r.Context(), actor, org)
+	return s.Alerts.MailWarning(r.Context(), actor, org)
 }
 
 // submitSubscription is saveSubscription on the page of contacts, which shows the reason itself.

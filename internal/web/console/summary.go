@@ -104,10 +104,10 @@ func (s *server) addDevices(ctx context.Context, actor iam.Actor, f frame, x *su
 }
 
 func (s *server) addClients(ctx context.Context, actor iam.Actor, f frame, x *summary) error {
-	if s.usageLog == nil || f.Org.Profile == records.ProfileIoT2 || x.Loading || x.Counts.Total > 0 {
+	if s.UsageLog == nil || f.Org.Profile == records.ProfileIoT2 || x.Loading || x.Counts.Total > 0 {
 		return nil
 	}
-	now, err := s.usageLog.Present(ctx, actor, f.Org.ID)
+	now, err := s.UsageLog.Present(ctx, actor, f.Org.ID)
 	if err != nil {
 		return optional(err)
 	}
@@ -116,7 +116,7 @@ func (s *server) addClients(ctx context.Context, actor iam.Actor, f frame, x *su
 }
 
 func (s *server) addAlarms(ctx context.Context, actor iam.Actor, f frame, x *summary) error {
-	open, next, err := s.alarms.List(ctx, actor, f.Org.ID, alarm.Filter{}, iam.Page{Limit: maxListed})
+	open, next, err := s.Alarms.List(ctx, actor, f.Org.ID, alarm.Filter{}, iam.Page{Limit: maxListed})
 	if err != nil {
 		return optional(err)
 	}
@@ -134,10 +134,10 @@ func (s *server) addRollouts(ctx context.Context, actor iam.Actor, f frame, x *s
 }
 
 func (s *server) addAlerts(ctx context.Context, actor iam.Actor, f frame, x *summary) error {
-	if s.alerts == nil {
+	if s.Alerts == nil {
 		return nil
 	}
-	open, err := s.alerts.SystemAlerts(ctx, actor, f.Org.ID, alert.Open, "", maxListed+1)
+	open, err := s.Alerts.SystemAlerts(ctx, actor, f.Org.ID, alert.Open, "", maxListed+1)
 	if err != nil {
 		return optional(err)
 	}

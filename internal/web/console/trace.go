@@ -68,7 +68,7 @@ func (s *server) showTraces(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	p.What = input{Name: "what", Label: "Which one", Value: r.FormValue("what"), Called: "client, device, address, application, user"}
 	p.Topic = input{Name: "topic", Label: "Topic filter", Value: r.FormValue("topic"), Optional: true}
 	p.Minutes = input{Name: "minutes", Label: "For", Value: r.FormValue("minutes"), Choices: []choice{{"5", "5 minutes"}, {"1", "a minute"}, {"15", "15 minutes"}, {"30", "half an hour"}}}
-	all, err := s.traces.List(r.Context(), actor, p.Org.ID)
+	all, err := s.Traces.List(r.Context(), actor, p.Org.ID)
 	if err != nil {
 		return err
 	}
@@ -134,7 +134,7 @@ func choiceOf(r *http.Request) packettrace.Choice {
 }
 
 func (s *server) startTrace(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
-	t, err := s.traces.Start(r.Context(), actor, org.ID, choiceOf(r))
+	t, err := s.Traces.Start(r.Context(), actor, org.ID, choiceOf(r))
 	if err != nil {
 		return showRefusal(w, r, actor, err, s.showTraces, said{})
 	}
@@ -143,7 +143,7 @@ func (s *server) startTrace(w http.ResponseWriter, r *http.Request, actor iam.Ac
 
 func (s *server) endTrace(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	id := r.PathValue("id")
-	if err := s.traces.Stop(r.Context(), actor, org.ID, id); err != nil {
+	if err := s.Traces.Stop(r.Context(), actor, org.ID, id); err != nil {
 		return err
 	}
 	return redirect(w, r, pageOf("/trace/"+id, org.ID))
@@ -161,7 +161,7 @@ type tracePage struct {
 
 func (s *server) oneTrace(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
 	p := tracePage{frame: f}
-	reading, err := s.traces.Read(r.Context(), actor, p.Org.ID, r.PathValue("id"), 0)
+	reading, err := s.Traces.Read(r.Context(), actor, p.Org.ID, r.PathValue("id"), 0)
 	if err != nil {
 		return err
 	}
@@ -204,7 +204,7 @@ func (s *server) traceEvents(w http.ResponseWriter, r *http.Request, actor iam.A
 	if err := inflight.Stream(r.Context()); err != nil {
 		return err
 	}
-	reading, err := s.traces.Read(r.Context(), actor, org.ID, r.PathValue("id"), after)
+	reading, err := s.Traces.Read(r.Context(), actor, org.ID, r.PathValue("id"), after)
 	if err != nil {
 		return err
 	}
@@ -215,7 +215,7 @@ func (s *server) traceEvents(w http.ResponseWriter, r *http.Request, actor iam.A
 	var watch sync.WaitGroup
 	defer watch.Wait()
 	defer cancel(nil)
-	may := func(ctx context.Context, a iam.Actor, _ auth.OrgID) error { return s.traces.May(ctx, a, reading) }
+	may := func(ctx context.Context, a iam.Actor, _ auth.OrgID) error { return s.Traces.May(ctx, a, reading) }
 	watch.Go(func() { s.watch(ctx, cancel, out, reader{actor, token, address(r), org.ID, may}, nil) })
 	w.Header().Set("Content-Type", "text/event-stream; charset=utf-8")
 	w.WriteHeader(http.StatusOK)

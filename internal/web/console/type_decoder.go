@@ -52,12 +52,12 @@ func (s *server) decoderPage(r *http.Request, actor iam.Actor) (p decoderPage, e
 	if err != nil {
 		return p, err
 	}
-	settings, err := s.history.SettingsOf(r.Context(), p.Org.ID)
+	settings, err := s.History.SettingsOf(r.Context(), p.Org.ID)
 	if err != nil {
 		return p, err
 	}
 	p.HistoryOff = !settings.Enabled
-	all, err := s.history.Undecoded(r.Context(), actor, p.Org.ID, p.Type)
+	all, err := s.History.Undecoded(r.Context(), actor, p.Org.ID, p.Type)
 	for _, u := range all {
 		p.Failures = append(p.Failures, decoderFailure{u, time.UnixMilli(u.Received)})
 	}

@@ -90,7 +90,7 @@ func (s *server) applyTopics(r *http.Request, actor iam.Actor, p *topicsPage, id
 	switch {
 	case posted(r, "do") == "preview":
 		var preview mapper.Preview
-		preview, err = s.history.Mapper.Preview(ctx, actor, org, id, m, previewListen)
+		preview, err = s.History.Mapper.Preview(ctx, actor, org, id, m, previewListen)
 		if err == nil {
 			p.Preview = &preview
 		}
@@ -214,7 +214,7 @@ func (s *server) suggestedTypes(r *http.Request, actor iam.Actor, f frame) ([]su
 	if !f.MayMap() {
 		return nil, nil
 	}
-	found, err := s.history.Mapper.Suggest(r.Context(), actor, f.Org.ID)
+	found, err := s.History.Mapper.Suggest(r.Context(), actor, f.Org.ID)
 	var all []suggested
 	for _, x := range found {
 		x.Mapping.Register = mapping.DefaultRegister

@@ -86,7 +86,7 @@ func (s *server) usagePage(w http.ResponseWriter, r *http.Request, actor iam.Act
 		return err
 	}
 	next := p.Month.AddDate(0, 1, 0)
-	if p.Days, err = s.fleet.Presence.Usage(r.Context(), actor, p.Org.ID, p.Month, next.Add(-time.Second)); err != nil {
+	if p.Days, err = s.Jobs.Presence.Usage(r.Context(), actor, p.Org.ID, p.Month, next.Add(-time.Second)); err != nil {
 		return err
 	}
 	p.Before = pageOf("/usage", p.Org.ID, "month", p.Month.AddDate(0, -1, 0).Format(month))
