@@ -7,7 +7,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Backups is what containment needs of the backups, through which everything leaves a server.
+// Backups is the part of the backup service that containment needs. Backups matter because they carry all data off the server.
 type Backups interface {
 	// Uses reports whether later backups go to the place with this address, or are encrypted to this public key.
 	Uses(ctx context.Context, tx *store.Tx, addressOrKey string) (bool, error)

@@ -88,7 +88,7 @@ func (s *Service) Contain(ctx context.Context, a iam.Actor, org auth.OrgID, id s
 	return c, nil
 }
 
-// begin takes the organisation's turn and returns an open incident that a may change.
+// begin locks the organisation's mutex in turns, and returns an open incident that the actor may change.
 func (s *Service) begin(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (x Incident, done func(), err error) {
 	if err := s.mayLead(ctx, a, org); err != nil {
 		return x, nil, err
@@ -103,7 +103,7 @@ func (s *Service) begin(ctx context.Context, a iam.Actor, org auth.OrgID, id str
 	return x, done, err
 }
 
-// apply takes or undoes a step, and enters it in the transaction of that change.
+// apply performs or undoes a step, and adds it to the timeline in the same transaction.
 func (s *Service) apply(ctx context.Context, a iam.Actor, x Incident, step *Step, state string) error {
 	action, kind := step.Action, "step"
 	if state == Undone {
@@ -119,7 +119,7 @@ func (s *Service) apply(ctx context.Context, a iam.Actor, x Incident, step *Step
 	token, err := s.take(along, a, x, action, step.Credential)
 	deleted := state == Undone && err != nil && errs.CodeOf(err) == errs.NotFound
 	unchanged := err == nil && after.State == ""
-	if deleted || unchanged { // somebody did it by hand, so no audit record has entered the step
+	if deleted || unchanged { // it was already done by hand, so there was no audit record to add the step with
 		err = s.DB.Update(scoped(ctx, x.Org), enter)
 	}
 	if err == nil {

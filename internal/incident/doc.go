@@ -1,5 +1,5 @@
-// Package incident leads through the response to a stolen credential, an outage or an exploit: contain
-// it, keep people informed, and write a signed report. It also has the operator's notices.
+// Package incident guides the response to a stolen credential, an outage or an exploit: contain
+// it, keep people informed, and write a signed report. It also manages the operator's notices.
 //
 // Every entry commits together with its audit record and its notifications, and every step
 // of containment together with the change that it makes. Steps run with the rights of

@@ -137,7 +137,7 @@ func timeOf(us int64) time.Time {
 	return time.UnixMicro(us).UTC()
 }
 
-// nameOf returns the name of a person who is given as "kind:id", and anybody else as they are given.
+// nameOf returns the name of a person who is given as "kind:id". It returns any other value unchanged.
 func nameOf(ctx context.Context, tx *store.Tx, who string) (string, error) {
 	id, isPerson := strings.CutPrefix(who, "person:")
 	if !isPerson {
@@ -203,7 +203,7 @@ func (s *Service) mayLead(ctx context.Context, a iam.Actor, org auth.OrgID) erro
 
 var errClosed = errs.E(errs.Conflict, "the incident is closed; open a new one")
 
-// toChange returns an incident that a may change. The suspected credential may not.
+// toChange returns an incident if the actor may change it. The suspected credential is not allowed to.
 func (s *Service) toChange(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (Incident, error) {
 	if err := s.mayLead(ctx, a, org); err != nil {
 		return Incident{}, err
@@ -215,8 +215,8 @@ func (s *Service) toChange(ctx context.Context, a iam.Actor, org auth.OrgID, id 
 	return x, err
 }
 
-// bars reports whether x is about a, who therefore may not act on it. An administrator of the server may
-// while leading it: often there is no other, who could contain what was done with that account.
+// bars reports whether x is about the actor, who therefore may not act on it. A server administrator who leads the
+// incident is exempt: often there is no other administrator to contain the damage done with that account.
 func (x Incident) bars(a iam.Actor) bool {
 	return x.Credential == exposure.Name(a.Principal) && (!a.Admin || x.Lead != x.Credential)
 }
@@ -242,7 +242,7 @@ func checkSeverity(severity string) error {
 	return nil
 }
 
-// NewIncident is what opens an incident.
+// NewIncident holds the parameters for opening an incident.
 type NewIncident struct {
 	Title      string    `json:"title" maxLength:"120" doc:"Shown on the status page."`
 	Kind       string    `json:"kind,omitempty" maxLength:"20" doc:"credential, outage or exploit. Default: credential."`
@@ -269,7 +269,7 @@ func (in *NewIncident) check(now time.Time) error {
 	return bad.Err()
 }
 
-// Open starts an incident, led by a. Nobody is told yet, and nothing is locked.
+// Open starts an incident with the actor as its lead. Nobody is notified yet, and nothing is locked.
 func (s *Service) Open(ctx context.Context, a iam.Actor, org auth.OrgID, in NewIncident) (Incident, error) {
 	if err := s.mayLead(ctx, a, org); err != nil {
 		return Incident{}, err
@@ -365,8 +365,8 @@ func (s *Service) Set(ctx context.Context, a iam.Actor, org auth.OrgID, id, lead
 	})
 }
 
-// Close ends an incident with a last update, and stores its reach, which would otherwise
-// fade as old records are dropped. Locks stay, and revoked tokens are gone for good.
+// Close ends an incident with a last update. It stores the reach, which would otherwise become
+// incomplete as old records are dropped. Locks stay, and revoked tokens are not restored.
 func (s *Service) Close(ctx context.Context, a iam.Actor, org auth.OrgID, id, text string) (Incident, error) {
 	x, err := s.toChange(ctx, a, org, id)
 	if err != nil {

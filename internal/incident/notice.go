@@ -20,7 +20,7 @@ const (
 	maxNoticeDays = 90
 )
 
-// A ServerNotice is what the operator tells all organisations, such as of maintenance.
+// A ServerNotice is a message from the operator to all organisations, for example about maintenance.
 type ServerNotice struct {
 	ID       string    `json:"id"`
 	Text     string    `json:"text"`
@@ -34,7 +34,7 @@ func (n *ServerNotice) scan(row store.Scanner) error {
 	return row.Scan(&n.ID, &n.Text, store.UnixTime(&n.Created), store.UnixTime(&n.Until), &n.Mailed, &n.Unmailed)
 }
 
-// Notices returns those that have not ended, the newest first. Anybody who is signed in may read them.
+// Notices returns the notices that have not ended, newest first. Anybody who is signed in may read them.
 func (s *Service) Notices(ctx context.Context, a iam.Actor) ([]ServerNotice, error) {
 	const q = `SELECT id, words, created_at, until_at, mailed, unmailed FROM server_notice WHERE until_at > $1 ORDER BY created_at DESC, id`
 	all, err := sealed.List(store.ForAll(ctx), s.DB, (*ServerNotice).scan, q, s.Now().UnixMicro())

@@ -90,10 +90,10 @@ type standing struct {
 	kind                    string
 	way                     containment.Way // zero for a kind that has none
 	everywhere              bool            // the incident is the operator's
-	leads                   bool            // it is the administrator's, who leads the incident about it
+	leads                   bool            // the credential is an administrator's, who leads the incident about it
 	exists, enabled, locked bool
 	certificates, certified bool // it has valid certificates; it had some that this incident revoked
-	outside                 bool // something that KeepMQ did not issue lets it in too
+	outside                 bool // it can also sign in with something that KeepMQ did not issue
 }
 
 func (s *Service) standing(ctx context.Context, tx *store.Tx, org auth.OrgID, credential string) (standing, error) {

@@ -20,7 +20,7 @@ import (
 // The states of a step.
 const (
 	Planned = "planned"
-	Manual  = "manual" // KeepMQ cannot take it
+	Manual  = "manual" // KeepMQ cannot perform the step
 	Done    = "done"
 	Failed  = "failed"
 	Undone  = "undone"
@@ -91,7 +91,7 @@ var actions = map[string]struct {
 	endSessions:        {locking, "End all sessions of %s but this one", "", ""},
 	stopBackups:        {locking, "Stop backups to %s, and forget its credentials", "", ""},
 	revokeBackupKey:    {locking, "Revoke %s; no backups are made until you set a new key", "", ""},
-	quarantine:         {revoking, "Quarantine %s", enable, "releases it"}, // after its rollouts are paused, which it would halt
+	quarantine:         {revoking, "Quarantine %s", enable, "releases it"}, // after its rollouts are paused, because a quarantine would halt them
 	revokeToken:        {revoking, "Revoke the token of %s", restoreToken, "makes the old token valid again"},
 	revokeCertificates: {revoking, "Revoke the certificates of %s for good", enrol, "issues an enrolment token"},
 	replace:            {replacing, "Issue a new token for %s", revokeToken, "revokes it"},
@@ -115,7 +115,7 @@ func newStep(action, credential string) Step {
 	return step
 }
 
-// take makes the one audited change that an action stands for, and returns its secret, if any.
+// take performs an action as one audited change, and returns the new secret, if any.
 func (s *Service) take(ctx context.Context, a iam.Actor, x Incident, action, credential string) (token secret.String, err error) {
 	r := s.Registry
 	kind, id, _ := strings.Cut(credential, ":")

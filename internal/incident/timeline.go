@@ -20,7 +20,7 @@ import (
 
 // enter adds an entry to an incident and to the audit record. It numbers a new step.
 func (s *Service) enter(ctx context.Context, tx *store.Tx, a iam.Actor, x Incident, kind, words string, step *Step) error {
-	// The audit record goes first: it makes concurrent writers take turns.
+	// The audit record is written first, because it serialises concurrent writers.
 	if err := a.Record(ctx, tx, x.Org, "incident."+kind, x.ID, map[string]any{"credential": x.Credential, "severity": x.Severity, "text": words}); err != nil {
 		return err
 	}

@@ -38,7 +38,7 @@ func (s *Service) Update(ctx context.Context, a iam.Actor, org auth.OrgID, id, t
 	return s.announce(ctx, a, x, "update", text, nil)
 }
 
-// audience returns the organisations that are told of an entry of some kind.
+// audience returns the organisations that are notified of an entry of the given kind.
 func (s *Service) audience(ctx context.Context, x Incident, kind string) (orgs []auth.OrgID, _ error) {
 	switch {
 	case x.Org != "":

@@ -12,10 +12,10 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// AddWays adds the kinds that a service can stop. Call it before the first request.
+// AddWays registers the kinds of credentials that a service can stop. Call it before the first request.
 func (s *Service) AddWays(ways containment.Ways) { maps.Copy(s.ways, ways) }
 
-// withUsers adds to exposed what works through any of them.
+// withUsers adds to exposed the credentials that depend on one of its entries.
 func (s *Service) withUsers(ctx context.Context, org auth.OrgID, exposed []exposure.Exposure) ([]exposure.Exposure, error) {
 	for _, e := range exposed {
 		kind, id, _ := strings.Cut(e.Credential, ":")

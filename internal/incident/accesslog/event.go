@@ -16,7 +16,7 @@ const (
 	Disconnect                 // with Sent and Received
 	Publish                    // What is the topic, or "" if the connection used too many to list
 	Subscribe                  // What is the filter, or "" likewise
-	Request                    // to the API or the console; What is the permission it took
+	Request                    // to the API or the console; What is the permission it needed
 	Lost                       // Sent events could not be recorded
 	Restart                    // the server was started again, so all connections had ended; not stored
 )
@@ -53,8 +53,8 @@ func (e *Event) append(b []byte) []byte {
 
 var errDamaged = errors.New("a segment of the activity log is damaged")
 
-// decode calls visit with each event in b. The texts share one allocation, so whoever
-// keeps one should clone it.
+// decode calls visit with each event in b. The strings share one allocation, so a caller
+// that keeps one should clone it.
 func decode(org auth.OrgID, b []byte, visit func(*Event)) error {
 	all, at, ok := string(b), 0, true
 	number := func() uint64 {

@@ -54,7 +54,7 @@ type Log struct {
 	newest int64 // start of the newest segment
 }
 
-// A backlog is what an organisation has in memory. Its last segment stays and is rewritten
+// A backlog holds an organisation's segments in memory. Its last segment stays and is rewritten
 // as it grows, so that a quiet organisation does not get a row for each event.
 type backlog struct {
 	segments []segment

@@ -19,7 +19,7 @@ import (
 // label binds a sealed segment to its row.
 func label(began int64) []byte { return strconv.AppendInt([]byte("activity "), began, 10) }
 
-// Write stores what was noted. What cannot be stored stays in memory.
+// Write stores the recorded events. Events that cannot be stored stay in memory.
 func (l *Log) Write(ctx context.Context) error {
 	l.writing.Lock()
 	defer l.writing.Unlock()
@@ -76,8 +76,8 @@ func (l *Log) Write(ctx context.Context) error {
 	return errors.Join(failed, err)
 }
 
-// prune drops each organisation's oldest segments beyond the age limit or most bytes. It
-// leaves an empty segment at time 0 whose end says up to when events are missing.
+// prune drops each organisation's oldest segments beyond the age limit or the size limit most. It
+// leaves an empty segment at time 0, whose end is the time up to which events are missing.
 func (l *Log) prune(ctx context.Context, most int64) error {
 	ctx = store.ForAll(ctx)
 	cuts := map[string]int64{}

@@ -15,8 +15,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/audit"
 )
 
-// redeems lists the actions in which somebody new comes in by a way that another action has opened. The record's
-// detail names it under its kind.
+// redeems lists the actions in which a new person or device gains access through a credential that another action
+// created, such as an invitation. The audit record's detail names that credential, with its kind as the key.
 var redeems = map[string]struct{ with, target string }{
 	"member.join":      {"invitation", "person"},
 	"reset-link.use":   {"reset-link", "person"},
@@ -24,7 +24,7 @@ var redeems = map[string]struct{ with, target string }{
 	"device.provision": {"authority", "device"},
 }
 
-// A Lineage is a credential and all that were made with it in one organisation, with their
+// A Lineage is a credential and all credentials that were created with it in one organisation, with their
 // changes. Its Credentials are complete, however many there are.
 type Lineage struct {
 	OrgReach
@@ -115,7 +115,7 @@ func (s *Service) follow(ctx context.Context, org auth.OrgID, seeds []Exposure, 
 // ConnectorService is the kind of a service of Watson's API, to which connectors deliver.
 const ConnectorService = "connector-service"
 
-// opened returns the ways in or out that a record has opened, as KIND:ID.
+// opened returns the access paths, inbound or outbound, that an audit record created, as KIND:ID.
 func (s *Service) opened(ctx context.Context, r *audit.Record) ([]string, error) {
 	kind, declared := s.Opens[r.Action]
 	switch {
@@ -137,7 +137,7 @@ func (s *Service) opened(ctx context.Context, r *audit.Record) ([]string, error)
 func openedInDetail(kind, target string, detail map[string]any) (ways []string) {
 	added, listsAdded := detail["added"].(string)
 	switch {
-	case kind == "backup-key": // the target does not tell this key from one that the owner has set since
+	case kind == "backup-key": // the target does not distinguish this key from one that the owner has set since
 		target = fmt.Sprint(detail["recipient"])
 	case kind == "tunnel": // the target is its device
 		target = fmt.Sprint(detail["tunnel"])

@@ -8,7 +8,7 @@ import (
 )
 
 // A PlantSource is a machine or broker that an edge device was configured to read. Whoever
-// has the device knows its address, and has the files that open it.
+// has the device knows the source's address, and has the files that give access to it.
 type PlantSource struct {
 	Name         string `json:"name"`
 	Address      string `json:"address"`

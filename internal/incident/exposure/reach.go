@@ -23,7 +23,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/audit"
 )
 
-// DefaultPeriod is how far back a question goes that names no start.
+// DefaultPeriod is how far back a query goes if it has no start time.
 const DefaultPeriod = 24 * time.Hour
 
 // The bounds of an answer. Gaps says when one was reached.
@@ -103,7 +103,7 @@ type Service struct {
 	Audit    *audit.Log
 	Activity *accesslog.Log
 	Now      func() time.Time
-	// Opens has each audit action with the kind of way in or out that it opens: see resource.ActionKinds.
+	// Opens maps each audit action to the kind of inbound or outbound access that it creates: see resource.ActionKinds.
 	Opens map[string]string
 	// Plant returns the sources in the stored configurations of an edge device.
 	Plant func(ctx context.Context, org auth.OrgID, typ, id string) ([]PlantSource, error)
@@ -111,7 +111,7 @@ type Service struct {
 	finding fairqueue.Queue
 }
 
-// May checks that a may investigate in org, or with "" across organisations.
+// May checks that the actor may investigate in org or, if org is "", across organisations.
 func (s *Service) May(ctx context.Context, a iam.Actor, org auth.OrgID) error {
 	if org == "" {
 		return a.MayAdminister()
@@ -130,8 +130,8 @@ func (s *Service) Period(since, until time.Time) (timeset.Period, error) {
 	return p, nil
 }
 
-// Explain returns the reach of a credential in org, or with "" that of a person in all
-// organisations. Of those whose audit record a may not read, it gives totals only.
+// Explain returns the reach of a credential in org or, if org is "", the reach of a person in all organisations.
+// For organisations whose audit record the actor may not read, it returns only totals.
 func (s *Service) Explain(ctx context.Context, a iam.Actor, org auth.OrgID, credential string, since, until time.Time) (Reach, error) {
 	if err := s.May(ctx, a, org); err != nil {
 		return Reach{}, err
@@ -232,7 +232,7 @@ func Name(p auth.Principal) string {
 	return p.Kind.String() + ":" + p.ID
 }
 
-// Principal is the inverse of Name. It reports false for what cannot connect itself, such
+// Principal is the inverse of Name. It reports false for a credential that cannot connect, such
 // as an invitation.
 func Principal(org auth.OrgID, name string) (auth.Principal, bool) {
 	p, err := records.ParseWho(name)

@@ -30,7 +30,7 @@ func (o OrgReach) Summary() string {
 	return count(o.Connections, "connection") + ", " + count(o.Changes, "change") + ", " + count(o.Derived, "credential") + " made with it."
 }
 
-// Tables describes one of r's credentials, with times in zone and at most most rows a table.
+// Tables describes one of r's credentials, with times in zone. The parameter most limits the rows of each table.
 func (r Reach) Tables(x Exposure, zone *time.Location, most int) []Table {
 	at := func(t time.Time) string { return t.In(zone).Format(time.DateTime) }
 	could := Table{Title: "What it could do", Head: []string{"Right", "When", "On"}}
@@ -93,7 +93,7 @@ func (r Reach) Tables(x Exposure, zone *time.Location, most int) []Table {
 	return all
 }
 
-// verbOf sorts a right under reading, writing or changing.
+// verbOf classifies a right as reading, writing or changing.
 func verbOf(r ledger.Right) string {
 	if r.Action != "use" {
 		return r.Action
