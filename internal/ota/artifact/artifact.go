@@ -114,7 +114,7 @@ type Artifact struct {
 	Size      int64      `json:"size"`
 	SHA256    string     `json:"sha256"`
 	SHA1      string     `json:"-"` // hawkBit's clients need it
-	MD5       string     `json:"-"` // and Arduino's this
+	MD5       string     `json:"-"` // Arduino's client needs it
 	State     string     `json:"state" enum:"available,quarantined,deleted"`
 	Reason    string     `json:"reason,omitempty" doc:"Why it is quarantined."`
 	Downloads int64      `json:"downloads"`
@@ -148,7 +148,7 @@ func CheckName(field, text string) error {
 	return nil
 }
 
-// read returns a version. With the error for a deleted one, it returns what that was.
+// read returns a version. For a deleted version it returns both the record and an error.
 func read(ctx context.Context, tx *store.Tx, org auth.OrgID, name, version string) (x Artifact, err error) {
 	if err := CheckName("name", name); err != nil {
 		return x, err
@@ -188,7 +188,7 @@ func (s *Service) May(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.P
 	return err
 }
 
-// mayList lets those who see all devices see what there is for them, too.
+// mayList checks that the actor may list artifacts. Permission to see all devices is enough for that.
 func (s *Service) mayList(ctx context.Context, a iam.Actor, org auth.OrgID) error {
 	p := rbac.ArtifactRead
 	held, _ := s.Access.Allowed(ctx, a, org) // May reports the error
@@ -208,7 +208,7 @@ func (s *Service) update(ctx context.Context, org auth.OrgID, fn func(*store.Tx)
 	return outage.Wrap(s.DB.Update(store.ForOrg(ctx, string(org)), fn))
 }
 
-// change is update for somebody who must have artifact:write.
+// change is like update, but first checks that the actor has artifact:write.
 func (s *Service) change(ctx context.Context, a iam.Actor, org auth.OrgID, fn func(*store.Tx) error) error {
 	if err := s.May(ctx, a, org, rbac.ArtifactWrite); err != nil {
 		return err

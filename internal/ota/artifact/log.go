@@ -65,8 +65,8 @@ func (s *Service) writeLog(ctx context.Context, org auth.OrgID, fn func(*store.T
 	return s.update(ctx, org, fn)
 }
 
-// begin logs a request for d.Bytes, and returns the ID of its entry. It charges them in
-// advance, so that parallel requests cannot overdraw a token.
+// begin logs a request for d.Bytes, and returns the ID of its entry. It charges the bytes in
+// advance, so that parallel requests cannot exceed a token's limit.
 func (s *Service) begin(ctx context.Context, x Artifact, d Download, request Request, part span) (id string, err error) {
 	token := request.Token
 	err = s.writeLog(ctx, x.Org, func(tx *store.Tx) error {

@@ -72,7 +72,7 @@ func (s *Service) uploadSlot(ctx context.Context, org auth.OrgID) (release func(
 	}
 }
 
-// admission returns the check that x is new or unchanged, and fits the organisation's limits.
+// admission returns a function that checks that x is new or unchanged, and fits the organisation's limits.
 func (s *Service) admission(ctx context.Context, x Artifact) (func(*store.Tx) error, error) {
 	limits, err := s.OrgLimits.Limits(ctx, x.Org, "")
 	if err != nil {
@@ -135,7 +135,7 @@ func fits(ctx context.Context, tx *store.Tx, x Artifact, limit int64) error {
 	return err
 }
 
-// usage counts all versions, and the bytes of each distinct file but one.
+// usage counts all versions, and the bytes of all distinct files other than except.
 func usage(ctx context.Context, tx *store.Tx, org auth.OrgID, except string) (versions, bytes int64, err error) {
 	const q = `SELECT CAST(COALESCE(SUM(n), 0) AS BIGINT), CAST(COALESCE(SUM(size) FILTER (WHERE sha256 <> $2), 0) AS BIGINT)
 		FROM (SELECT sha256, size, COUNT(*) AS n FROM artifact WHERE org = $1 AND state <> 'deleted' GROUP BY sha256, size) AS files`
@@ -209,8 +209,8 @@ func (s *Service) repaired(ctx context.Context, tx *store.Tx, a iam.Actor, x Art
 	return nil
 }
 
-// Incoming returns the body of an upload for Push or Append. It may take any time while it makes
-// progress, and fails when check does, which is called twice a second.
+// Incoming returns the body of an upload for Push or Append. Reading has no time limit as long as it makes
+// progress. check is called twice a second, and its error ends the upload.
 func (s *Service) Incoming(w http.ResponseWriter, body io.Reader, check func() error) io.Reader {
 	control := http.NewResponseController(w)
 	_ = control.SetWriteDeadline(time.Time{})

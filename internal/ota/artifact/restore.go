@@ -11,7 +11,7 @@ import (
 )
 
 // Files returns the files that a restore of an organisation has to bring back, with the
-// versions that use each as NAME@VERSION. It leaves out what the server knew to be damaged.
+// versions that use each as NAME@VERSION. It leaves out files that the server knew to be damaged.
 func Files(ctx context.Context, tx *store.Tx, org auth.OrgID) (map[blob.Ref][]string, error) {
 	return FilesSince(ctx, tx, org, time.Time{})
 }

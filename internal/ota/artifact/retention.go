@@ -94,7 +94,7 @@ func (s *Service) expire(ctx context.Context, tx *store.Tx, org auth.OrgID) erro
 	return err
 }
 
-// Tidy asks Run for a round.
+// Tidy wakes Run for a cleanup round.
 func (s *Service) Tidy() { s.wake.Notify() }
 
 // Run applies retention, deletes files that nothing needs, and warns of expiring roots, until ctx ends.

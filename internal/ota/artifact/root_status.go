@@ -13,8 +13,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// maxAhead bounds how far beyond the server's root a device is believed to be. Its claim
-// is not proven, and a renewal spends one of maxRoots for each version that it skips.
+// maxAhead limits by how many versions a device may claim to be ahead of the server's root. The claim
+// is not proven, and a renewal uses up one of maxRoots for each version that it skips.
 const maxAhead = 10
 
 // warnBefore lists how long before the root's expiry an alert is raised.
@@ -103,8 +103,8 @@ func (s *Service) rootStatus(ctx context.Context, tx *store.Tx, org auth.OrgID) 
 	return r, err
 }
 
-// NoteTrustedRoot takes in which root an authenticated TUF client trusts, and raises an
-// alert if the server lacks it.
+// NoteTrustedRoot records which root an authenticated TUF client trusts, and raises an
+// alert if the server does not have that root.
 func (s *Service) NoteTrustedRoot(ctx context.Context, org auth.OrgID, version int64) error {
 	if version < 1 || version > maxRoots {
 		return nil

@@ -22,14 +22,14 @@ import (
 )
 
 const (
-	stall   = 2 * time.Minute // without progress ends a transfer
+	stall   = 2 * time.Minute // a transfer ends after this long without progress
 	recheck = time.Second / 2
 	// tailSize is how much of the end goes out in one piece. SWUpdate fails if the padding
 	// of its archive arrives after it has installed the rest.
 	tailSize = 2 << 10
 )
 
-// A Request is who asks for which file.
+// A Request says who asks for which file.
 type Request struct {
 	Org           auth.OrgID
 	Name, Version string
@@ -70,7 +70,7 @@ func (c *checked) checkIfDue() error {
 	return err
 }
 
-// awaitReceipt waits until the client has what was written, and goes on checking meanwhile.
+// awaitReceipt waits until the client has received everything written, and keeps calling check meanwhile.
 func (c *checked) awaitReceipt(ctx context.Context, conn net.Conn) error {
 	return tcpack.Wait(conn, stall, func() error {
 		if ctx.Err() != nil {

@@ -118,7 +118,7 @@ func (s *Service) sign(ctx context.Context, org auth.OrgID) (out signed, err err
 	return out, err
 }
 
-// NewKey makes the next online key. It signs once AddRoots gets a root that names it.
+// NewKey creates the next online key. The key is used for signing once AddRoots gets a root that names it.
 func (s *Service) NewKey(ctx context.Context, a iam.Actor, org auth.OrgID) (ed25519.PublicKey, error) {
 	if err := s.May(ctx, a, org, rbac.OrgWrite); err != nil {
 		return nil, err
@@ -141,8 +141,8 @@ func (s *Service) NewKey(ctx context.Context, a iam.Actor, org auth.OrgID) (ed25
 	})
 }
 
-// AddRoots stores the next roots, if a client that trusts the first one would accept
-// what the key from NewKey then signs. Several close the gap that a restore has left.
+// AddRoots stores the next roots, if a client that trusts the first root would then accept signatures
+// by the key from NewKey. Several roots can be added at once, to close a gap that a restore has left.
 func (s *Service) AddRoots(ctx context.Context, a iam.Actor, org auth.OrgID, added ...string) error {
 	if err := s.May(ctx, a, org, rbac.OrgWrite); err != nil {
 		return err

@@ -85,7 +85,7 @@ func (s *Service) save(ctx context.Context, tx *store.Tx, a iam.Actor, x Artifac
 	return s.changed(ctx, tx, a, x, action, action+"d")
 }
 
-// changed outdates the signatures, tells webhooks and writes the audit record.
+// changed marks the signatures as outdated, notifies webhooks and writes the audit record.
 func (s *Service) changed(ctx context.Context, tx *store.Tx, a iam.Actor, x Artifact, action, event string) error {
 	if err := s.outdate(ctx, tx, x.Org); err != nil {
 		return err

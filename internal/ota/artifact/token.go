@@ -69,8 +69,8 @@ func (t TokenTerms) check(now time.Time) error {
 	return checkLine("names", t.Names, 1000)
 }
 
-// Covers refuses a version that the token is not for. Latest passes only where all
-// versions do.
+// Covers returns an error if the token is not valid for a version. Latest is accepted only if the
+// token covers all versions of the name.
 func (t TokenTerms) Covers(name, version string) error {
 	if slices.ContainsFunc(t.patterns(), func(p string) bool {
 		names, versions, _ := strings.Cut(p, "@")

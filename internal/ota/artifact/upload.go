@@ -58,8 +58,8 @@ func (u Upload) part(offset int64) blob.Part {
 	return blob.Part{Org: u.org, Upload: u.ID, Offset: offset}
 }
 
-// StartUpload begins an upload, or returns the unfinished one of the same file. It
-// discards one of another file for that version, so that two files never mix.
+// StartUpload begins an upload, or returns the unfinished upload of the same file. It discards an
+// unfinished upload of a different file for that version, so that two files never mix.
 func (s *Service) StartUpload(ctx context.Context, a iam.Actor, org auth.OrgID, f UploadFile) (u Upload, err error) {
 	f.SHA256 = strings.ToLower(f.SHA256)
 	if err := s.May(ctx, a, org, rbac.ArtifactWrite); err != nil {
@@ -134,7 +134,7 @@ func (s *Service) insertUpload(ctx context.Context, tx *store.Tx, a iam.Actor, o
 	return u, a.Record(ctx, tx, org, "artifact_upload.create", f.in(org).String(), map[string]any{"sha256": f.SHA256, "size": f.Size})
 }
 
-// setOffset stores u.Offset, up to which the upload has parts, and puts off its expiry.
+// setOffset stores u.Offset, up to which the upload has parts, and extends the upload's expiry.
 func (s *Service) setOffset(ctx context.Context, u Upload) error {
 	const q = `UPDATE artifact_upload SET received = $3, repeated = FALSE, expires_at = $4 WHERE org = $1 AND id = $2 RETURNING id`
 	return s.update(ctx, u.org, func(tx *store.Tx) error {

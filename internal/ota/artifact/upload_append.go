@@ -30,8 +30,8 @@ type Chunk struct {
 // Append adds a chunk to an upload, and returns the new offset. What arrived before a
 // failure is kept. The last byte publishes the version, and ends the upload.
 //
-// A request waits for no other while it reads. So one whose connection died unnoticed does
-// not keep its successor out: it fails when it finds that the offset has moved.
+// A request holds no lock while it reads. So a request whose connection died unnoticed does
+// not block the next one: it fails when it finds that the offset has moved.
 func (s *Service) Append(ctx context.Context, a iam.Actor, org auth.OrgID, c Chunk) (int64, error) {
 	u, err := s.Upload(ctx, a, org, c.Upload)
 	if err != nil {
@@ -85,8 +85,8 @@ func (u Upload) accepts(c Chunk) error {
 	return nil
 }
 
-// receivePart reads the next part of at most left bytes into buffer. With an error, it
-// returns what came before.
+// receivePart reads the next part, of at most left bytes, into buffer. On an error, it also
+// returns the bytes that it read before.
 func receivePart(r io.Reader, buffer []byte, left int64) ([]byte, error) {
 	buffer = buffer[:min(left, int64(len(buffer)))]
 	began, n := time.Now(), 0

@@ -67,7 +67,7 @@ func (s server) authenticate(r *http.Request) (c caller, err error) {
 	return c, err
 }
 
-// credentials returns what a request shows, in the form that the broker checks.
+// credentials returns a request's credentials in the form that the broker checks.
 func credentials(r *http.Request, token secret.String, from netip.AddrPort) auth.Credentials {
 	hasToken := token.Reveal() != ""
 	shown := auth.Credentials{HasUsername: hasToken, Username: "use-token-auth", HasPassword: hasToken, Password: token, Remote: from}

@@ -33,8 +33,8 @@ func (s server) peek(r *http.Request, c caller) (rollout.Offer, error) {
 	return s.Rollouts.Next(r.Context(), rollout.Poll{Device: c.device, Via: rollout.HawkBit, Peek: true})
 }
 
-// controller answers a device's poll. It shows one open action at most: SWUpdate and Zephyr
-// would look at nothing but a cancellation.
+// controller answers a device's poll. It shows at most one open action: if there were a cancellation
+// too, SWUpdate and Zephyr would ignore everything else.
 func (s server) controller(w http.ResponseWriter, r *http.Request, c caller) error {
 	o, err := s.Rollouts.Next(r.Context(), rollout.Poll{Device: c.device, Via: rollout.HawkBit})
 	if err != nil {
@@ -78,7 +78,7 @@ func (s server) installed(w http.ResponseWriter, r *http.Request, c caller) erro
 	return replyAction(w, r, c, "deployment", a)
 }
 
-// replyAction describes a, if that is the action that the request names.
+// replyAction responds with the action a, if it is the one that the request names.
 func replyAction(w http.ResponseWriter, r *http.Request, c caller, key string, a rollout.Action) error {
 	id, err := actionID(r)
 	if err != nil || id != a.ID {
@@ -114,7 +114,7 @@ func (s server) cancellation(w http.ResponseWriter, r *http.Request, c caller) e
 	return reply(w, object{"id": fmt.Sprint(id), "cancelAction": object{"stopId": fmt.Sprint(id)}})
 }
 
-// setInstalled takes in the version that a device says it runs, as ?version= does for HTTPS.
+// setInstalled records the version that a device says it runs, as ?version= does for HTTPS.
 func (s server) setInstalled(_ http.ResponseWriter, r *http.Request, c caller) error {
 	var in struct{ Name, Version string }
 	err := decode(r.Body, &in)

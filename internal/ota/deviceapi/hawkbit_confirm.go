@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/ota/rollout"
 )
 
-// confirmationBase shows whether a device consents to all updates, and which waits for it.
+// confirmationBase shows whether a device consents to all updates, and which update waits for its consent.
 func (s server) confirmationBase(w http.ResponseWriter, r *http.Request, c caller) error {
 	auto, err := s.Rollouts.AutoConfirmOf(r.Context(), c.device)
 	if err != nil {

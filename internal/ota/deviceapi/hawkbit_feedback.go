@@ -72,8 +72,8 @@ func (s server) deploymentFeedback(_ http.ResponseWriter, r *http.Request, c cal
 	return s.Rollouts.Report(r.Context(), rollout.Result{Device: c.device, Action: id, Failed: f.failed, Reason: f.details})
 }
 
-// cancellationFeedback takes "canceled" as an answer too. hawkBit's manual has long said
-// that it is one, although hawkBit wants "closed".
+// cancellationFeedback also accepts "canceled" as an answer. hawkBit's manual has long listed
+// it as valid, although hawkBit itself requires "closed".
 func (s server) cancellationFeedback(_ http.ResponseWriter, r *http.Request, c caller) error {
 	f, err := parseFeedback(r.Body)
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package deviceapi is the HTTPS face from which devices and holders of download tokens get
+// Package deviceapi is the HTTPS API from which devices and holders of download tokens get
 // artifacts: plain downloads, a TUF repository, a small update protocol, and hawkBit's
 // Direct Device Integration API.
 //
@@ -27,7 +27,7 @@ import (
 
 const maxBody = 256 << 10 // SWUpdate sends its log
 
-// A Config names the parts behind the face. All are required.
+// A Config holds the services behind the API. All are required.
 type Config struct {
 	Verifier  *verify.Service
 	Artifacts *artifact.Service
@@ -90,7 +90,7 @@ func (s server) serve(w http.ResponseWriter, r *http.Request, h handler) error {
 		s.Presence.Reported(c.org, c.device.ID, time.Now())
 	}
 	inflight.LimitBody(r, maxBody)
-	// A fleet counts as one caller, so that it leaves room for the people who run it.
+	// A whole fleet counts as one caller, so that it leaves capacity for its operators.
 	if err := inflight.Admit(r.Context(), inflight.Caller{Tenant: string(c.org), Name: "devices"}); err != nil {
 		return err
 	}

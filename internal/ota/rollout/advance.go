@@ -48,7 +48,7 @@ func (s *Service) Run(ctx context.Context) {
 	})
 }
 
-// round takes one step with each rollout that has work, and returns how many have.
+// round takes one step with each rollout that has work, and returns the number of such rollouts.
 func (s *Service) round(ctx context.Context) (int, error) {
 	all, err := store.Read(store.ForAll(ctx), s.DB, func(tx *store.Tx) ([]Rollout, error) {
 		return selectRollouts(ctx, tx, `(`+isOpen+` OR EXISTS (SELECT 1 FROM rollout_device t
@@ -74,8 +74,8 @@ func (s *Service) round(ctx context.Context) (int, error) {
 // A writer makes the changes that were found necessary.
 type writer func() error
 
-// ifNeeded calls decide on a snapshot. If that finds something to write, it decides
-// again under the write lock, and writes. Most rounds and polls so cost only a read.
+// ifNeeded calls decide on a snapshot. If decide finds something to write, it is called again under the
+// write lock, and its writer runs. This way most rounds and polls cost only a read.
 func (s *Service) ifNeeded(ctx context.Context, org auth.OrgID, decide func(*store.Tx) (writer, error)) error {
 	var write writer
 	err := s.view(ctx, org, func(tx *store.Tx) (err error) {
@@ -229,7 +229,7 @@ func (s *Service) trouble(ctx context.Context, tx *store.Tx, r Rollout, counted 
 	if failures > 1 {
 		reason = fmt.Sprintf("%d devices failed, last %s", failures, reason)
 	}
-	isProven := r.wasDone || counted.settled > r.Total/2 // a latecomer does not undo such a release
+	isProven := r.wasDone || counted.settled > r.Total/2 // a device that fails late does not roll back such a release
 	if r.Plan.OnFailure == "halt" || isProven || counted.byFirmware <= tolerated {
 		return Halted, reason, err
 	}

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// maxTries is how often a device may begin a download in vain, and how often it may
-	// finish one and still run its old version.
+	// maxTries limits a device's failed downloads. It also limits how often a device may
+	// finish a download and still run its old version.
 	maxTries = 5
 	// Actions are numbered by the seconds since actionEpoch, because SWUpdate keeps them in 32 bits.
 	actionEpoch = 1_700_000_000
@@ -31,13 +31,13 @@ const (
 	ofDoubt    cause = "doubt"    // it may have installed the file, and names another version
 )
 
-// These explain a state that is no failure. Their reason ends with that state.
+// These causes explain a state that is not a failure. The reason is cleared when the device leaves that state.
 const (
 	ofOtherVersion cause = "other version" // it is left with what it runs
 	ofExclusion    cause = "exclusion"     // it is disabled, or no longer the rollout's
 )
 
-// An attempt is a device's way to one version. For hawkBit it is an action.
+// An attempt is a device's try to reach one version. hawkBit calls it an action.
 type attempt struct {
 	action  int64
 	offered string // the version
@@ -47,7 +47,7 @@ type attempt struct {
 	logged  string // the first error in its progress reports
 }
 
-// mayHaveInstalled reports whether the device has the file, and has not said what came of it.
+// mayHaveInstalled reports whether the device has the file, and has not reported a result.
 func (a attempt) mayHaveInstalled() bool { return a.pending && a.fetched > 0 }
 
 // nextAction returns a number for an action that follows last.
@@ -90,22 +90,22 @@ func (t *Target) fail(why cause, reason string, now time.Time) {
 	t.Reason, t.cause = safetext.Printable(reason, 700), why
 }
 
-// failedByAbsence reports whether t may only have been switched off, or used otherwise. What it says when it
-// returns can still make that a failure of the firmware.
+// failedByAbsence reports whether t may only have been switched off, or used differently. Its report when it
+// returns can still turn this into a firmware failure.
 func (t Target) failedByAbsence() bool {
 	return t.State == Failed && (t.cause == ofAbsence || t.cause == ofHabits)
 }
 
 const cannotGoBack = "cannot go back: "
 
-// reasonToGoBack returns t's reason without what went wrong on its way back.
+// reasonToGoBack returns t's reason without any error from its rollback.
 func (t Target) reasonToGoBack() string {
 	reason, _, _ := strings.Cut(t.Reason, cannotGoBack)
 	return strings.TrimSuffix(reason, "; ")
 }
 
-// countTry notes a try that did not bring the file to the device, and fails it at the
-// last one. A try does not count if the server has started during it.
+// countTry counts a try that did not deliver the file, and fails the device after the
+// last try. A try does not count if the server restarted during it.
 func (s *Service) countTry(t *Target, problem string, now time.Time) {
 	t.partial = false
 	outcome := "it tries again after the server's restart"
@@ -144,7 +144,7 @@ func (s *Service) tryAgain(r Rollout, t *Target, problem string, now time.Time) 
 	}
 }
 
-// answered takes back the failure of a silent device that turns out to have installed nothing.
+// answered clears the failure of a silent device that turns out to have installed nothing.
 func (t *Target) answered(r Rollout, now time.Time) {
 	if t.cause != ofSilence || !t.apply(retried, now) {
 		return
@@ -159,7 +159,7 @@ func (t *Target) answered(r Rollout, now time.Time) {
 // The server may have sent such a file to its end, into the buffers of a proxy.
 var downloadError = regexp.MustCompile(`(?i)^download failed|channel get operation failed \((18|28|56|92)\)|\bESP_ERR_(HTTP|ESP_TLS)_`)
 
-// takeResult takes in what a device says about its current attempt.
+// takeResult processes a device's result for its current attempt.
 func (s *Service) takeResult(r Rollout, t *Target, x Result, now time.Time) {
 	reason := cmp.Or(safetext.Printable(x.Reason, 300), "reported a failure without a reason")
 	broke := downloadError.MatchString(reason)
@@ -186,8 +186,8 @@ func (s *Service) takeResult(r Rollout, t *Target, x Result, now time.Time) {
 	}
 }
 
-// refuses reports whether a failure without a download is a verdict on the offer. Only the edge agent is known to check
-// an offer, for its signature. Any other device may as well have had no connection.
+// refuses reports whether a failure without a download means that the device rejected the offer. Only the edge agent is known
+// to check an offer, for its signature. Any other device may simply have had no connection.
 func (s *Service) refuses(r Rollout, t Target) bool {
 	firstTry := t.Reason == "" && !s.started.After(t.Changed)
 	return isAgent(r.name) && t.Via == HTTPS && t.busy() && !withdrawn(r, t) && firstTry

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// maxAtOnce is how many devices a start chooses before it answers, and how many in each state a round looks at.
+	// maxAtOnce limits the devices that Start selects before it returns, and the devices per state that one round checks.
 	maxAtOnce = 10_000
-	// maxBatch is how many of the others one transaction adds, and to how many it passes an order on.
+	// maxBatch limits the remaining devices that one transaction adds, or applies an order to.
 	maxBatch = 1000
 )
 
@@ -27,7 +27,7 @@ type backlog struct {
 	Order  order              `json:"order,omitempty"`
 	After  records.DeviceName `json:"after,omitzero"` // the last device that Order has reached
 
-	// Conditions has those of the plan's groups when Choice began or was resumed. Another one could take in devices that nobody has counted.
+	// Conditions holds the conditions of the plan's groups when Choice began or resumed. A changed one could add devices that nobody has counted.
 	Conditions map[string]string `json:"conditions,omitempty"`
 }
 
@@ -37,7 +37,7 @@ func (b backlog) isEmpty() bool { return b.Choice == nil && b.Order == "" }
 type order string
 
 const (
-	orderSettle    order = "settle" // only what every order ends with: see stack.settle
+	orderSettle    order = "settle" // only the last step of every order: see stack.settle
 	orderRetry     order = "retry"
 	orderSkip      order = "skip"
 	orderBack      order = "back"
@@ -78,8 +78,8 @@ func (r Rollout) saveBacklog(ctx context.Context, tx *store.Tx) error {
 	return store.Exec(ctx, tx, `UPDATE rollout SET backlog = $3 WHERE org = $1 AND id = $2`, r.org, r.ID, string(text))
 }
 
-// give carries out an order with the first devices, and leaves the rest to the backlog, in place of an earlier order.
-// r is in the state that the order leads to.
+// give applies an order to the first devices, and leaves the rest to the backlog, where it replaces any earlier order.
+// r is already in the state that the order leads to.
 func (s *Service) give(ctx context.Context, tx *store.Tx, r *Rollout, o order) error {
 	r.backlog.Order, r.backlog.After = o, records.DeviceName{}
 	if o != orderRetry && o != orderSkip {
@@ -142,7 +142,7 @@ func (s *Service) carryOut(ctx context.Context, tx *store.Tx, r Rollout, names [
 	return nil
 }
 
-// workOff does one batch of each rollout's backlog, and reports whether any has got further.
+// workOff processes one batch of each rollout's backlog, and reports whether any made progress.
 func (s *Service) workOff(ctx context.Context) (progress bool, err error) {
 	all, err := store.Read(store.ForAll(ctx), s.DB, func(tx *store.Tx) ([]Rollout, error) {
 		return selectRollouts(ctx, tx, `backlog <> '' AND r.org IN (`+records.EnabledOrgs+`)`)

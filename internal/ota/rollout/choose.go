@@ -19,10 +19,10 @@ import (
 type choice struct {
 	Group int                `json:"group"`
 	After records.DeviceName `json:"after"`
-	Actor iam.Actor          `json:"actor"` // who started or last resumed it, and must keep the right to
+	Actor iam.Actor          `json:"actor"` // who started or last resumed it, and must still have permission for that
 }
 
-// unattended returns a without its request and session, which may end while the work goes on.
+// unattended returns the actor without its request and session, which may end while the work continues.
 func unattended(a iam.Actor) iam.Actor {
 	return iam.Actor{Principal: a.Principal, Verified: a.Verified, Provider: a.Provider, Within: a.Within, Unattended: true}
 }
@@ -45,7 +45,7 @@ func (p Plan) selectors() []selector.Selector {
 	return all
 }
 
-// checkChoice checks that all that the plan names exists.
+// checkChoice checks that everything the plan refers to exists.
 func (r Rollout) checkChoice(ctx context.Context, tx *store.Tx, fleet devices.Reach) error {
 	p := r.Plan
 	named := len(p.Groups) + len(p.Devices)
@@ -105,7 +105,7 @@ func (r Rollout) checkCondition(ctx context.Context, tx *store.Tx, group string)
 	return err
 }
 
-// selectNext looks at one batch of devices. It returns the selected ones, and where to go on, or nil at the end.
+// selectNext checks one batch of devices. It returns the selected ones and the position of the next batch, or nil at the end.
 func (s *Service) selectNext(ctx context.Context, r Rollout, at choice) ([]records.DeviceName, *choice, error) {
 	all := r.Plan.selectors()
 	var found devices.Batch
@@ -201,7 +201,7 @@ func (s *Service) addNext(ctx context.Context, which Rollout) error {
 	})
 }
 
-// add gives r those of some devices that are enabled, and stores its backlog with them.
+// add adds the enabled devices among names to r, and stores r's backlog with them.
 func (s *Service) add(ctx context.Context, tx *store.Tx, r Rollout, names []records.DeviceName) error {
 	others, err := selectRollouts(ctx, tx, `org = $1 AND id <> $2 AND name = $3 AND `+isOpen, r.org, r.ID, r.name)
 	if err != nil {
@@ -222,7 +222,7 @@ func (s *Service) add(ctx context.Context, tx *store.Tx, r Rollout, names []reco
 	return r.saveBacklog(ctx, tx)
 }
 
-// enabledWithVersion is SQL for the enabled ones of some devices of the type $2, with what each runs of the artifact $3.
+// enabledWithVersion returns SQL that selects the enabled devices of the type $2 in a list, each with its version of the artifact $3.
 func enabledWithVersion(q *iam.Statement, some list) string {
 	return `(SELECT d.org, d.type, d.id, COALESCE((SELECT w.version FROM device_software w
 		WHERE w.org = d.org AND w.type = d.type AND w.device = d.id AND w.name = $3), '') AS runs` +
@@ -232,7 +232,7 @@ func enabledWithVersion(q *iam.Statement, some list) string {
 // runsVersion is the SQL condition that a row of enabledWithVersion runs the version $4, which has no leading v.
 const runsVersion = `runs IN ($4, 'v' || $4, 'V' || $4)`
 
-// insertRows adds the enabled ones of some devices to r, and returns those that are new.
+// insertRows adds the enabled devices in a list to r, and returns those that are new.
 // A late device, which joins after the start, is never sent an older version than it runs.
 func insertRows(ctx context.Context, tx *store.Tx, r Rollout, some list, late bool) (list, error) {
 	has, initial := runsVersion, `runs`

@@ -69,8 +69,8 @@ func lacksConsent(ctx context.Context, tx *store.Tx, device auth.Principal, a as
 	return c.Since.IsZero(), err
 }
 
-// Confirm takes in a device's answer to the question whether it wants an update. One that
-// declines is still asked, and may agree later.
+// Confirm records whether a device agrees to an update. A device that declines
+// is asked again, and may agree later.
 func (s *Service) Confirm(ctx context.Context, device auth.Principal, action int64, agrees bool, reason string) error {
 	return s.change(ctx, device, func(_ *store.Tx, all []assignment) error {
 		i := slices.IndexFunc(all, func(a assignment) bool { return a.in.Plan.Confirm && a.pending && a.action == action })

@@ -35,7 +35,7 @@ var orders = map[string]struct {
 	"cancel": {Cancelled, []string{Running, Paused, Halted, RollingBack, Done, Cancelled}},
 }
 
-// Allows reports whether an order applies in the rollout's state. One that may open again can be paused beforehand.
+// Allows reports whether an order applies in the rollout's state. A rollout that may reopen can be paused in advance.
 func (r Rollout) Allows(order string) bool {
 	if r.State == Done && r.Plan.Keep && order == "pause" {
 		return true
@@ -114,7 +114,7 @@ func (s *Service) cancel(ctx context.Context, tx *store.Tx, r *Rollout) error {
 	return err
 }
 
-// takeBack withdraws the version of r from its devices. If that has been done, the stuck ones try again.
+// takeBack withdraws the version of r from its devices. If it is already withdrawn, the stuck devices try again.
 func (s *Service) takeBack(ctx context.Context, tx *store.Tx, r *Rollout) error {
 	o := orderBack
 	if r.goesBack() && r.backlog.Order != orderBack {
@@ -128,7 +128,7 @@ func (s *Service) takeBack(ctx context.Context, tx *store.Tx, r *Rollout) error 
 }
 
 // retry gives a failed device another attempt, or another soak if it has the version.
-// Neither helps one whose firmware calls itself otherwise, so that is left out.
+// It skips a device whose firmware reports a different version name, because neither would help.
 func (t *Target) retry(r Rollout, now time.Time) {
 	if t.State != Failed {
 		return
@@ -146,7 +146,7 @@ func (t *Target) retry(r Rollout, now time.Time) {
 	}
 }
 
-// forgetFailure resets all that a device can fail by. It keeps that it has had the file.
+// forgetFailure resets all state that can make a device fail. It keeps the fact that the device has received the file.
 func (t *Target) forgetFailure() {
 	t.tries, t.fallbacks, t.connects, t.wakings = 0, 0, 0, 0
 	t.seen, t.partial, t.fetched = false, false, min(t.fetched, 1)
@@ -177,7 +177,7 @@ func respellPrevious(ctx context.Context, tx *store.Tx, r Rollout, some list) er
 	return nil
 }
 
-// reopen lets a rollout that has ended serve a device that differs from it again, or that it has got back.
+// reopen reopens an ended rollout for a device that no longer runs the wanted version, or that a later rollout has given back.
 func (s *Service) reopen(ctx context.Context, tx *store.Tx, which Rollout) error {
 	r, err := read(ctx, tx, which.org, which.ID) // another device may just have opened it
 	if err != nil || r.Open() || r.wasCancelled() {
@@ -200,7 +200,7 @@ func (s *Service) reopen(ctx context.Context, tx *store.Tx, which Rollout) error
 func (s *Service) enter(ctx context.Context, tx *store.Tx, a iam.Actor, r *Rollout, state, reason string) (err error) {
 	r.State, r.Reason, r.Changed = state, reason, s.Now().UTC()
 	if state != Running {
-		tx.Raise(store.Urgent) // a full disk must not keep bad firmware flowing
+		tx.Raise(store.Urgent) // a full disk must not prevent stopping bad firmware
 	}
 	if state == Done && r.Devices[Healthy]+r.Devices[Current] > 0 {
 		r.wasDone = true

@@ -8,7 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// addCount changes the number of r's devices in a state. Whatever adds, moves or deletes a device calls it.
+// addCount changes the number of r's devices in a state. All code that adds, moves or deletes a device calls it.
 func addCount(ctx context.Context, tx *store.Tx, r Rollout, state string, n int64) error {
 	if n == 0 {
 		return nil

@@ -61,8 +61,8 @@ func (s *Service) Downloading(ctx context.Context, tx *store.Tx, d Download, who
 	return s.save(ctx, tx, a.in, a.Target, t)
 }
 
-// Fetched notes that a device is about to have the whole file. From then on, a stopped
-// rollout waits for its result.
+// Fetched records that a device is about to have the whole file. From then on, even a stopped
+// rollout waits for the device's result.
 func (s *Service) Fetched(ctx context.Context, tx *store.Tx, d Download) error {
 	a, err := turnFor(ctx, tx, d)
 	if a == nil {
@@ -71,13 +71,13 @@ func (s *Service) Fetched(ctx context.Context, tx *store.Tx, d Download) error {
 	t := a.Target
 	t.fetched++
 	t.partial = false
-	if t.fetched <= maxTries { // asking for the last bytes again and again wins no time
+	if t.fetched <= maxTries { // requesting the last bytes repeatedly does not extend the timeout
 		t.Changed = s.Now()
 	}
 	return s.save(ctx, tx, a.in, a.Target, t)
 }
 
-// Refused notes that a device has asked in vain for the whole of a file. If it was sent
+// Refused records that a device's request for a whole file was refused. If the device was sent
 // that file before, it has evidently not installed it.
 func (s *Service) Refused(ctx context.Context, d Download) error {
 	return s.change(ctx, d.Device, func(_ *store.Tx, all []assignment) error {

@@ -15,8 +15,8 @@ import (
 
 // A firmwareField is the firmware version in a device's description, which lists and conditions read.
 //
-// It shows what the device runs of one artifact: the one whose version it has, or else the first that the device reports.
-// So evidence replaces a version that was typed or imported. A text that is no version, such as "modem 7", stays.
+// It shows the device's version of one artifact: the artifact whose version is in the field, or else the first that the device reports.
+// So a reported version replaces one that was typed or imported. A text that is not a version, such as "modem 7", stays.
 type firmwareField struct {
 	org    auth.OrgID
 	device records.DeviceName
@@ -47,7 +47,7 @@ func readFirmwareField(ctx context.Context, tx *store.Tx, org auth.OrgID, d reco
 // shows reports whether the field has the version that the device runs of an artifact.
 func (f firmwareField) shows(x Software) bool { return f.value != "" && alike(f.value, x.Version) }
 
-// checkFirmwareField corrects a field that shows nothing that the device runs, as after an import.
+// checkFirmwareField corrects a field that matches no version that the device runs, for example after an import.
 func (s *Service) checkFirmwareField(ctx context.Context, device auth.Principal) error {
 	typ, id := device.TypeAndID()
 	return s.ifNeeded(ctx, device.Org, func(tx *store.Tx) (writer, error) {
@@ -65,7 +65,7 @@ func (s *Service) checkFirmwareField(ctx context.Context, device auth.Principal)
 	})
 }
 
-// updateFirmwareField returns what makes the field show x, or nil if it does so or is about something else.
+// updateFirmwareField returns a function that sets the field to x, or nil if the field already shows x or is about something else.
 // f was read before x was stored.
 func (s *Service) updateFirmwareField(ctx context.Context, tx *store.Tx, f firmwareField, x Software, via string) (writer, error) {
 	if isAgent(x.Name) || f.named && (via != Watson || f.shows(x)) {
@@ -104,7 +104,7 @@ func artifactsWithVersion(ctx context.Context, tx *store.Tx, org auth.OrgID, ver
 	return slices.DeleteFunc(names, isAgent), err
 }
 
-// couldBeVersionOf reports whether a text is a version of an artifact, or looks like a version and is none of another artifact.
+// couldBeVersionOf reports whether a text is a version of an artifact, or looks like a version and belongs to no other artifact.
 func couldBeVersionOf(ctx context.Context, tx *store.Tx, org auth.OrgID, name, text string) (bool, error) {
 	names, err := artifactsWithVersion(ctx, tx, org, text)
 	return slices.Contains(names, name) || len(names) == 0 && len(numbers(text)) > 0, err

@@ -16,13 +16,13 @@ const (
 	fasterBy = 3
 	longerBy = 2
 
-	// A longer absence is not taken for a habit. That between polls is known from one sample only.
+	// A longer absence does not count as a habit. The time between polls is known from one sample only.
 	maxSleep    = 7 * 24 * time.Hour
 	maxPollTime = 2 * 24 * time.Hour
 
 	// A connection that has lasted for steadyAfter shows that the device does not sleep.
 	steadyAfter = 10 * time.Minute
-	// unknownSleep is how long a device may sleep that has not been seen to wake up yet.
+	// unknownSleep is how long a device may sleep if it has not yet been seen to wake up.
 	unknownSleep = 25 * time.Hour
 )
 
@@ -53,8 +53,8 @@ func readHabits(ctx context.Context, tx *store.Tx, org auth.OrgID, t Target, now
 	return h, nil
 }
 
-// habitsBeforeFailure returns the habits from before an update that has not passed, if the device's connections since are among sessions.
-// Otherwise a boot loop would become the measure for its own fix. It returns at most one.
+// habitsBeforeFailure returns the habits from before a failed update, if sessions includes the device's connections since that update.
+// Otherwise a boot loop would become the baseline for its own fix. The result has at most one element.
 func habitsBeforeFailure(ctx context.Context, tx *store.Tx, org auth.OrgID, t Target, sessions []presence.Session) ([]habits, error) {
 	if len(sessions) == 0 {
 		return nil, nil
@@ -110,7 +110,7 @@ func median(all []time.Duration) time.Duration { return slices.Sorted(slices.Val
 // isSteady reports whether the device is known to stay connected.
 func (h habits) isSteady() bool { return h.sleep == 0 && h.period >= steadyAfter }
 
-// connectsIn returns how many connections within a time are in keeping with the habits.
+// connectsIn returns how many connections within d are normal for these habits.
 func (h habits) connectsIn(d time.Duration) int {
 	if h.period <= 0 {
 		return 0

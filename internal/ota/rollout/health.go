@@ -26,13 +26,13 @@ const (
 // withConnections joins a target t to its device d, and to the connections that presence.IsOnline asks about.
 var withConnections = records.JoinDevice("t") + presence.JoinConnections
 
-// An observation is a device with what the other services know about it.
+// An observation is a device together with the other services' data about it.
 type observation struct {
 	Target
 	disabled, online bool
 	arrived, left    time.Time // its latest connect and disconnect
 	alarm            string    // a rule that one of its readings has set off since it started
-	silenceAlarm     string    // likewise, by sending none
+	silenceAlarm     string    // likewise, a rule that its silence has set off
 	canGoBack        bool
 	log              string // of its connections, if it has connected since they were counted
 	saidGoodbye      bool   // it has ended the latest with a DISCONNECT
@@ -48,8 +48,8 @@ func (o *observation) fields() []any {
 		&o.canGoBack, &o.log, &o.saidGoodbye, &o.asked, &o.status, &o.message)
 }
 
-// observe returns those of some devices whose state may change without a word from them. An alarm
-// that came and went during the installation does not count.
+// observe returns those of the given devices whose state may change without a report from them. An alarm
+// that was raised and cleared during the installation does not count.
 func (s *Service) observe(ctx context.Context, tx *store.Tx, r Rollout, state string, some func(*iam.Statement) string) ([]observation, error) {
 	provenBefore := s.Now().Add(-proven).UnixMicro()
 	q := iam.Statement{Args: []any{r.org, r.ID, r.name, r.version, state, r.Phase, provenBefore, int(mgmt.Cancelled)}}
@@ -144,7 +144,7 @@ func (s *Service) judgeAll(ctx context.Context, r Rollout, all []observation, no
 	return nil
 }
 
-// overdue reports whether the server has been up for limit since a moment.
+// overdue reports whether limit has passed since a time, counting only from the server's start.
 func (s *Service) overdue(since time.Time, limit time.Duration, now time.Time) bool {
 	return min(now.Sub(since), now.Sub(s.started)) > limit
 }
@@ -154,7 +154,7 @@ func withdrawn(r Rollout, t Target) bool {
 	return t.goesBack() && r.State != RollingBack || !t.goesBack() && !r.delivers()
 }
 
-// judge returns what becomes of a device.
+// judge returns the device's next state.
 func (s *Service) judge(r Rollout, o observation, now time.Time) Target {
 	t := o.Target
 	limit := r.terms.timeout
@@ -181,7 +181,7 @@ func (s *Service) judge(r Rollout, o observation, now time.Time) Target {
 	return t
 }
 
-// exclude leaves a disabled device out. One that is to go back does so when it is enabled again.
+// exclude leaves out a disabled device. A device that must roll back does so when it is enabled again.
 func (t *Target) exclude(r Rollout, now time.Time) {
 	if t.State == Reverting {
 		t.postpone(r, now)
@@ -190,7 +190,7 @@ func (t *Target) exclude(r Rollout, now time.Time) {
 	}
 }
 
-// countConnections counts those that have begun since the update, by how the one before had ended.
+// countConnections counts the connections since the update, split by whether the previous connection ended properly.
 func (t *Target) countConnections(o observation) {
 	if o.log == "" {
 		return

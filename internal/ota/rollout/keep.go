@@ -24,7 +24,7 @@ const keepEvery = 10 * time.Minute
 // leftGroups is the Target.released of a device that has left the groups of such a rollout.
 const leftGroups = "is no longer in the rollout's groups"
 
-// deviceChanges has the organisations whose devices have changed since their choices were repeated. It is a devices.Watcher.
+// deviceChanges holds the organisations whose devices have changed since their rollouts last selected devices. It is a devices.Watcher.
 type deviceChanges struct {
 	orgs sync.Map // a set of auth.OrgID
 	due  background.Signal
@@ -74,8 +74,8 @@ func (s *Service) runKeeping(ctx context.Context) {
 	})
 }
 
-// repeatChoices repeats those of the changed organisations, or of all. The newest rollout comes first,
-// so that a new device is never offered the version of an older one.
+// repeatChoices selects the devices again for the rollouts of the changed organisations, or of all. The newest rollout
+// comes first, so that a new device is never offered the version of an older rollout.
 func (s *Service) repeatChoices(ctx context.Context, ofAll bool) error {
 	changed := s.changes.take()
 	all, err := store.Read(store.ForAll(ctx), s.DB, func(tx *store.Tx) ([]Rollout, error) {
@@ -140,8 +140,8 @@ func (s *Service) followChoice(ctx context.Context, r Rollout) error {
 	return nil
 }
 
-// checkGroups refuses a group that has only the name of one that r was given. It reports whether r lets go of devices
-// that leave its groups. It does not if they may leave by the update itself, through a condition on what they report.
+// checkGroups refuses a group that was deleted and created again under the same ID. It reports whether r releases devices that
+// leave its groups. r does not if the update itself can make them leave, through a condition on data that they report.
 func (s *Service) checkGroups(ctx context.Context, r Rollout) (releases bool, err error) {
 	releases = len(r.Plan.Groups) > 0
 	err = s.view(ctx, r.org, func(tx *store.Tx) error {
@@ -170,7 +170,7 @@ func (r Rollout) groups() (all []string) {
 	return all
 }
 
-// join adds those of some chosen devices that r does not have, or has let go of.
+// join adds the selected devices that r does not have, or has released.
 func (s *Service) join(ctx context.Context, which Rollout, names []records.DeviceName) error {
 	return s.ifNeeded(ctx, which.org, func(tx *store.Tx) (writer, error) {
 		var missing []records.DeviceName
@@ -225,8 +225,8 @@ func (s *Service) extend(ctx context.Context, tx *store.Tx, which Rollout, names
 	return self.Record(ctx, tx, r.org, "rollout.extend", r.ID, map[string]any{"artifact": r.Plan.Artifact, "added": len(names)})
 }
 
-// releaseSome lets go of one batch of the devices that have left r's groups, and reports whether there were any.
-// One that has the file is followed to the end of its soak first.
+// releaseSome releases one batch of the devices that have left r's groups, and reports whether there were any.
+// A device that has the file stays until its soak ends.
 func (s *Service) releaseSome(ctx context.Context, r Rollout) (found bool, err error) {
 	var names []records.DeviceName
 	err = s.view(ctx, r.org, func(tx *store.Tx) error {

@@ -25,7 +25,7 @@ const (
 	defaultGrace = "2m"
 )
 
-// A Plan says which devices get what, and how carefully. Groups, Type, Where and Devices each narrow the choice.
+// A Plan says which devices get which version, and how cautiously. Groups, Type, Where and Devices each narrow the selection.
 type Plan struct {
 	Artifact    string   `json:"artifact" doc:"NAME@VERSION."`
 	Groups      []string `json:"groups,omitempty" doc:"Devices in any of these resource groups."`

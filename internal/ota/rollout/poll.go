@@ -109,7 +109,7 @@ type Offer struct {
 	Cancel  int64  // an action that was withdrawn before the device had its file
 }
 
-// Next takes in which version a device runs, returns what it is to install, and gives it
+// Next records which version a device runs, returns the version to install, and gives the device
 // a slot if its turn has come.
 func (s *Service) Next(ctx context.Context, p Poll) (o Offer, err error) {
 	if p.Running != "" {
@@ -153,7 +153,7 @@ func inTurn(all []assignment) []*assignment {
 	return append(first, overtaken...)
 }
 
-// hear takes in that a device is alive.
+// hear records that a device is alive.
 func (t *Target) hear(r Rollout, now time.Time) {
 	switch since := now.Sub(t.Changed); {
 	case t.State == Watching && since >= r.terms.soak:
@@ -163,7 +163,7 @@ func (t *Target) hear(r Rollout, now time.Time) {
 	}
 }
 
-// offer adds to o what a has for the device. A device does one update at a time.
+// offer adds the assignment's action for the device to o. A device does one update at a time.
 func (s *Service) offer(ctx context.Context, tx *store.Tx, p Poll, a *assignment, all []assignment, o *Offer) error {
 	o.Soon = o.Soon || a.queued() || a.busy() || a.State == Watching
 	// After its reboot, SWUpdate reports on whichever action its poll shows, and on no other.
@@ -223,9 +223,9 @@ func (s *Service) takeTurn(ctx context.Context, tx *store.Tx, p Poll, a *assignm
 	return s.beginTurn(ctx, tx, a.in, &a.Target, p.Via, last, cmp.Or(a.Runs, p.Running))
 }
 
-// beginTurn starts t's turn, and notes its habits and what it would go back to.
+// beginTurn starts t's turn, and records its habits and its rollback version.
 func (s *Service) beginTurn(ctx context.Context, tx *store.Tx, r Rollout, t *Target, via string, lastAction int64, running string) error {
-	if t.tries == 0 { // later tries would take failed updates for a habit
+	if t.tries == 0 { // later tries would mistake failed updates for a habit
 		usual, err := readHabits(ctx, tx, r.org, *t, s.Now())
 		if err != nil {
 			return err
@@ -259,13 +259,13 @@ func (a assignment) isCancelledAction() bool {
 	return withdrawn(a.in, a.Target) || !a.queued() && !a.busy()
 }
 
-// mayStart applies the maintenance window, for which a broken device's way back does not wait.
+// mayStart applies the maintenance window. The rollback of a broken device does not wait for the window.
 func (s *Service) mayStart(r Rollout, t Target) bool {
 	return !withdrawn(r, t) && !s.restored(r) && (r.terms.window.Open(s.Now()) || t.goesBack() && t.Reason != "")
 }
 
-// choosePrevious settles what a device that starts would go back to: what it runs, unless
-// that was rolled back itself or it has come to that by a reset; else its last good version; else the plan's fallback.
+// choosePrevious sets the rollback version of a device that starts. It is the running version, unless that was itself rolled
+// back or came from a reset. The next choices are the device's last good version, and then the plan's fallback.
 func choosePrevious(ctx context.Context, tx *store.Tx, r Rollout, t *Target, running string) error {
 	if t.goesBack() {
 		return nil

@@ -24,8 +24,8 @@ func (s *Service) reconciler(tx *store.Tx, org auth.OrgID, name string) reconcil
 	return reconciler{Service: s, tx: tx, org: org, name: name, rollouts: map[string]Rollout{}}
 }
 
-// load returns the stacks of some devices. Unless whole, it leaves out the rows of earlier releases: those that are
-// superseded, whose version the device has left, and which are not of the rollout also.
+// load returns the stacks of some devices. Unless whole is set, it omits the rows of earlier releases: rows that are
+// superseded and whose version the device no longer runs. Rows of the rollout with the ID also are always included.
 func (c reconciler) load(ctx context.Context, some list, whole bool, also string) ([]stack, error) {
 	q := iam.Statement{Args: []any{c.org, c.name}}
 	query := `SELECT ` + targetColumns + `, t.rollout FROM rollout_device t CROSS JOIN rollout r
@@ -120,7 +120,7 @@ func (c reconciler) wholeStack(ctx context.Context, d records.DeviceName) (stack
 	return stacks[0], err
 }
 
-// save writes t, unless its row has changed since it was read as old, and draws the consequences for the device's other rollouts.
+// save writes t, unless its row has changed since it was read as old, and updates the device's other rollouts to match.
 func (s *Service) save(ctx context.Context, tx *store.Tx, r Rollout, old, t Target) error {
 	written, err := s.writeRow(ctx, tx, r, old, t)
 	if !written {

@@ -27,7 +27,7 @@ func (x Result) isAbout(a assignment) bool {
 	return (a.Phase > 0 || a.goesBack()) && a.in.name == x.Name && alike(a.offered, x.Version)
 }
 
-// Report takes in a result. A success counts only after a download. One without is refused,
+// Report processes a result. A success counts only after a download. A success without a download is refused,
 // except over hawkBit: SWUpdate repeats a refused report for ever, and does nothing else.
 func (s *Service) Report(ctx context.Context, x Result) error {
 	return s.ifNeeded(ctx, x.Device.Org, func(tx *store.Tx) (writer, error) {
@@ -58,8 +58,8 @@ func (s *Service) report(x Result, all stack) error {
 	return nil
 }
 
-// Logged takes in an error from a progress report. The first one of an action is kept,
-// because SWUpdate's final report names only what followed from it.
+// Logged records an error from a progress report. The first error of an action is kept,
+// because SWUpdate's final report names only its consequences.
 func (s *Service) Logged(ctx context.Context, device auth.Principal, action int64, line string) error {
 	return s.change(ctx, device, func(_ *store.Tx, all []assignment) error {
 		for i := range all {
@@ -71,7 +71,7 @@ func (s *Service) Logged(ctx context.Context, device auth.Principal, action int6
 	})
 }
 
-// Cancelled takes in a device's answer to the cancellation of an action. Whatever it says,
+// Cancelled processes a device's answer to the cancellation of an action. Whatever the answer is,
 // the action ends: the device never had the file.
 func (s *Service) Cancelled(ctx context.Context, device auth.Principal, action int64) error {
 	return s.change(ctx, device, func(tx *store.Tx, all []assignment) error {

@@ -8,10 +8,10 @@
 // Several rollouts of one artifact may include a device. stack.go has the rules for what it should
 // run, and software.go keeps what it does run.
 //
-// states.go is the state machine of a device. attempt.go, version.go and health.go turn
-// what a device does into its events, and advance.go decides about a rollout. Devices ask
-// through poll.go, or are told through watson.go. What concerns all devices of a large
-// rollout is done in batches: see backlog.go.
+// states.go is the state machine of a device. attempt.go, version.go and health.go turn a device's
+// behaviour into events for it, and advance.go decides about a rollout. Devices ask through
+// poll.go, or are notified through watson.go. Changes to all devices of a large rollout are
+// made in batches: see backlog.go.
 package rollout
 
 import (
@@ -126,10 +126,10 @@ type Rollout struct {
 // Open reports whether the rollout has not ended.
 func (r Rollout) Open() bool { return r.State != Done && r.State != RolledBack && r.State != Cancelled }
 
-// stands reports whether the rollout still says what its devices should run: it was neither cancelled nor taken back.
+// stands reports whether the rollout is still in force: it was neither cancelled nor rolled back.
 func (r Rollout) stands() bool { return !r.goesBack() && !r.wasCancelled() }
 
-// wasCancelled reports whether somebody has cancelled it. One that has only lost its devices shows the same state.
+// wasCancelled reports whether a user cancelled the rollout. A rollout that has only lost its devices has the same State.
 func (r Rollout) wasCancelled() bool { return r.State == Cancelled && r.resumes == "" }
 
 // delivers reports whether devices that have started may go on.
@@ -288,7 +288,7 @@ func InUse(ctx context.Context, tx *store.Tx, org auth.OrgID, name string, insta
 	return used, err
 }
 
-// previousVersions returns what the devices of r would go back to. It skips through the index, from each version to the next.
+// previousVersions returns the rollback versions of r's devices. It skips through the index, from each version to the next.
 func previousVersions(ctx context.Context, tx *store.Tx, r Rollout) (all []string, err error) {
 	follows, last := ">=", ""
 	for {

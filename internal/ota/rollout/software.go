@@ -38,8 +38,8 @@ func (s *Service) SoftwareOf(ctx context.Context, a iam.Actor, org auth.OrgID, t
 	return all, err
 }
 
-// Runs takes in the version of an artifact that a device names, whether a rollout includes
-// the device or not. It refuses other names, so that a device cannot fill the table.
+// Runs records the version of an artifact that a device reports, whether a rollout includes the device
+// or not. It refuses names that are not artifacts, so that a device cannot fill the table.
 func (s *Service) Runs(ctx context.Context, device auth.Principal, name, version string) error {
 	return s.ifNeeded(ctx, device.Org, func(tx *store.Tx) (writer, error) {
 		return s.takeIn(ctx, tx, evidence{device: device, name: safetext.Printable(name, 100), version: version})
@@ -54,7 +54,7 @@ type evidence struct {
 	old           bool   // it was named before the rollouts that include the device began
 }
 
-// takeIn returns what stores e, or nil if it changes nothing. That is usual, so it is found out with few reads.
+// takeIn returns a function that stores e, or nil if e changes nothing. That is the usual case, so it needs only a few reads.
 func (s *Service) takeIn(ctx context.Context, tx *store.Tx, e evidence) (writer, error) {
 	typ, id := e.device.TypeAndID()
 	org, d := e.device.Org, records.DeviceName{Type: typ, ID: id}
@@ -85,8 +85,8 @@ func (s *Service) takeIn(ctx context.Context, tx *store.Tx, e evidence) (writer,
 	after := slices.Clone(before)
 	for i := range after {
 		a := &after[i]
-		// Whether it has had this version since the start is unknown. If the owner has rolled out an older one
-		// although this one was there, that is meant to replace it.
+		// It is unknown whether the device has had this version since the start. If the owner rolled out an older
+		// version while this one was already pushed, the older version is meant to replace it.
 		isMeant := e.old || a.in.Plan.Force || !pushed.IsZero() && !pushed.After(a.in.Created)
 		if known[0] == "" && a.initial == "" && isMeant && newer(version, a.in.version) {
 			a.initial = version
@@ -115,7 +115,7 @@ func (s stack) learnNamed(version string, now time.Time) {
 	}
 }
 
-// settleNamed settles and writes a stack that has learnt a version. Only for a new version is it whole.
+// settleNamed settles and writes a stack after a device has reported a version. The stack has all its rows only if isNew is set.
 func (c reconciler) settleNamed(ctx context.Context, d records.DeviceName, before, after stack, isNew bool) error {
 	if !isNew {
 		if err := c.write(ctx, before, after); err != nil {
@@ -134,8 +134,8 @@ func (c reconciler) settleNamed(ctx context.Context, d records.DeviceName, befor
 	return c.write(ctx, before, after)
 }
 
-// Installed returns the hawkBit action that brought a device what it runs, unless the
-// device is to leave that version.
+// Installed returns the hawkBit action that installed the device's current version, unless the
+// device must leave that version.
 func (s *Service) Installed(ctx context.Context, device auth.Principal) (a Action, err error) {
 	err = s.view(ctx, device.Org, func(tx *store.Tx) error {
 		a, err = installedAction(ctx, tx, device)

@@ -13,8 +13,8 @@ import (
 //  1. The newest rollout that stands holds the device. Only the holder sends its version.
 //  2. A rollout that is taken back sends the earlier version to each device that runs the withdrawn one,
 //     whoever holds it. A newer holder may be faster; an older one waits until the device is back.
-//  3. The holder leaves a device alone, and says so, if that has got a newer version by other means
-//     or runs that of a later rollout which was cancelled.
+//  3. The holder leaves a device alone, and says so, if the device has got a newer version by other means
+//     or runs the version of a later rollout that was cancelled.
 //  4. An installation that may be under way is followed to its end.
 //
 // For example, A brings version 2, and B version 3. B is taken back, and C brings the fix 4, while one device
@@ -46,8 +46,8 @@ func (s stack) indexOf(id string) int {
 // claims reports whether the rollout wants the device to run its version.
 func (a *assignment) claims() bool { return a.in.stands() && a.released == "" }
 
-// awaitsReport reports whether the device can only tell what came of the file while the row is active.
-// One that uses HTTPS names its version anyway.
+// awaitsReport reports whether the row must stay active for the device to report its result.
+// A device that uses HTTPS reports its version in any case.
 func (a *assignment) awaitsReport() bool {
 	return a.mayHaveInstalled() && (a.Via == HawkBit || a.Via == Watson && a.busy())
 }
@@ -55,7 +55,7 @@ func (a *assignment) awaitsReport() bool {
 // hasOpenAction reports whether a hawkBit device has yet to close the row's action, or to accept its cancellation.
 func (a *assignment) hasOpenAction() bool { return a.pending && a.Via == HawkBit }
 
-// learn takes in evidence of the version on the device. sender is the row whose file that is, or none.
+// learn records evidence of the version on the device. sender is the row that sent this version, or none.
 func (s stack) learn(version string, sender int, now time.Time) {
 	for i := range s {
 		a := &s[i]
@@ -121,14 +121,14 @@ func (a *assignment) giveWay(now time.Time) {
 	a.postpone(a.in, now)
 }
 
-// leaveIfMovedOn corrects a state that what the device runs contradicts.
+// leaveIfMovedOn corrects a state that contradicts the version that the device runs.
 func (a *assignment) leaveIfMovedOn(now time.Time) {
 	if !a.installed && a.showsVersion() || a.installed && a.State == Reverted {
 		a.apply(movedOn, now)
 	}
 }
 
-// standBy settles a row whose device is in the hands of another rollout.
+// standBy settles a row whose device is held by another rollout.
 func (a *assignment) standBy(now time.Time) {
 	if a.State == Updating && !a.awaitsReport() {
 		a.giveWay(now)
@@ -189,8 +189,8 @@ func (s stack) reasonToLeaveAlone(holder int) string {
 	return ""
 }
 
-// settleRollback settles the row of a rollout that is taken back, and reports whether the device has to go back.
-// If a newer rollout of the same version is the leader, that sends it, and this row shows how far it is.
+// settleRollback settles the row of a rollout that is rolled back, and reports whether the device has to go back.
+// If the leader is a newer rollout of the same version, the leader does the rollback, and this row shows its progress.
 func (s stack) settleRollback(i, holder, leader int, now time.Time) bool {
 	a := &s[i]
 	isKept := a.installed && holder != none && sameVersion(s[holder].in.version, a.in.version)
@@ -253,8 +253,8 @@ func (s stack) delivered(version string) bool {
 	return s.newest(func(a *assignment) bool { return a.Phase > 0 && sameVersion(a.in.version, version) }) != none
 }
 
-// correctPrevious sees to it that no device would go back to a version that is withdrawn itself.
-// A device that had the version already would go back to what it ran before it got that.
+// correctPrevious ensures that no device would go back to a version that is itself withdrawn.
+// A device that already had the version goes back to the one that it ran before.
 func (s stack) correctPrevious() {
 	for i := range s {
 		a, earlier := &s[i], s[:i]
@@ -277,8 +277,8 @@ func (s stack) correctPrevious() {
 	}
 }
 
-// withdraw ends the claims that other rollouts of the same version have on the device, as row i is taken back.
-// A rollout keeps a device that has the version from it, or that had it before row i began.
+// withdraw ends the claims of other rollouts of the same version on the device, because row i is rolled back.
+// A rollout keeps the device if it delivered the version, or if the device had the version before row i began.
 func (s stack) withdraw(i int) {
 	for j := range s {
 		b := &s[j]

@@ -142,7 +142,7 @@ func (r *Rollout) insert(ctx context.Context, tx *store.Tx) error {
 	return store.Exec(ctx, tx, q, r.org, r.ID, r.name, r.version, string(plan), r.Maker, r.Created.UnixMicro(), r.Plan.Keep)
 }
 
-// deleteOldest deletes ended rollouts beyond keepEnded. One stays while it is the last word on what some device runs.
+// deleteOldest deletes ended rollouts beyond keepEnded. It keeps a rollout that still determines the version of some device.
 func (s *Service) deleteOldest(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
 	const unneeded = `org = $1 AND NOT ` + isOpen + ` AND NOT (r.keep AND ` + stands + `) AND NOT` + hasDevices
 	oldest, err := selectRollouts(ctx, tx, unneeded+`ORDER BY created_at DESC LIMIT 2 OFFSET $2`, org, keepEnded)

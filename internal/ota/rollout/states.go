@@ -29,7 +29,7 @@ func DeviceStates() []string {
 // An event is something that may change the state of a device.
 type event string
 
-// What the server learns about one device.
+// Events that the server observes for one device.
 const (
 	started       event = "started"        // its turn has come
 	postponed     event = "postponed"      // it has installed nothing, and gives its slot back
@@ -43,7 +43,7 @@ const (
 	disabled      event = "disabled"
 )
 
-// What an operator or the rollout orders.
+// Events that an operator or the rollout orders.
 const (
 	retried    event = "retried"
 	rewatched  event = "watched again" // it has the version, and gets another soak
@@ -53,7 +53,7 @@ const (
 	cancelled  event = "cancelled"
 )
 
-// What follows from the device's other rollouts. See stack.
+// Events caused by the device's other rollouts. See stack.
 const (
 	takenOver       event = "taken over"        // another rollout is in charge now
 	movedOn         event = "moved on"          // it runs what another rollout has brought
@@ -96,7 +96,7 @@ func (t *Target) apply(e event, now time.Time) bool {
 }
 
 // catchUp gives t the order that the other devices got when the rollout was stopped.
-// Whether one with the version goes back is for its stack to decide.
+// If the device has the version, its stack decides whether it goes back.
 func (t *Target) catchUp(r Rollout, now time.Time) {
 	switch {
 	case r.wasCancelled():

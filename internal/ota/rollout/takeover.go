@@ -9,11 +9,11 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// hasDevices is the condition that the rollout r has something to say about some device.
+// hasDevices is the SQL condition that the rollout r has a device that is not superseded.
 const hasDevices = ` EXISTS (SELECT 1 FROM rollout_device WHERE org = r.org AND rollout = r.id AND NOT superseded AND state <> 'superseded') `
 
-// checkNotBusy refuses to take devices over that are in the middle of an earlier rollout of r's artifact.
-// A device that was reset does not hold up the next release.
+// checkNotBusy refuses to take over devices that are in the middle of an earlier rollout of r's artifact.
+// A device that was reset does not delay the next release.
 func checkNotBusy(ctx context.Context, tx *store.Tx, r Rollout, others []Rollout, some list) error {
 	for _, other := range others {
 		if !other.delivers() || other.wasDone || other.Created.After(r.Created) {

@@ -32,11 +32,11 @@ type Target struct {
 	request    string    // of device management
 	superseded bool      // the rollout has nothing to do for it; see stack
 	released   string    // why the rollout no longer claims it
-	initial    string    // a newer version that the rollout is meant to replace: what it ran at the start
+	initial    string    // the newer version that it ran at the start, which the rollout is meant to replace
 	installed  bool      // it has what the rollout brings
 	named      bool      // it has said so by naming the version, and not only by reporting a success
 	confirmed  bool      // it has consented to the update
-	tries      int       // downloads that came to nothing
+	tries      int       // failed downloads
 	fallbacks  int       // how often it has lost the version lately
 	cause      cause     // of its failure
 	seen       bool      // it polled after the soak, or late in the time for its download
@@ -114,7 +114,7 @@ func (s *Service) updateRollout(ctx context.Context, tx *store.Tx, r Rollout, ol
 		}
 	}
 	switch {
-	case moved && t.State == Failed: // nobody else starts before the failure is weighed
+	case moved && t.State == Failed: // no other device starts before the failure is evaluated
 		return store.Exec(ctx, tx, `UPDATE rollout SET slots = 0 WHERE org = $1 AND id = $2`, r.org, r.ID)
 	case moved && t.busy():
 		return store.Exec(ctx, tx, `UPDATE rollout SET slots = slots - 1 WHERE org = $1 AND id = $2`, r.org, r.ID)

@@ -111,7 +111,7 @@ func (t Target) isForeign(r Rollout, version string) bool {
 	return newer(version, r.version) && !alike(version, t.initial)
 }
 
-// note takes in evidence of the version on a device for which the rollout has nothing to do.
+// note records evidence of the version on a device for which the rollout has nothing to do.
 func (t *Target) note(r Rollout, version string) {
 	if sameVersion(version, t.Runs) {
 		return
@@ -122,7 +122,7 @@ func (t *Target) note(r Rollout, version string) {
 	}
 }
 
-// runs takes in evidence of the version on the device: it has named it, or has reported a
+// runs records evidence of the version on the device: the device has named the version, or has reported a
 // success after a download.
 func (t *Target) runs(r Rollout, version string, now time.Time) {
 	before := t.Runs
@@ -179,8 +179,8 @@ func (t *Target) failRepeatedDownloads(now time.Time) {
 	t.fail(ofFirmware, reason, now)
 }
 
-// arrive takes in that the device runs the rollout's version. That takes back a failure
-// by silence or of a download, but not one of the firmware.
+// arrive records that the device runs the rollout's version. This clears a failure caused by
+// silence or by a download, but not a firmware failure.
 func (t *Target) arrive(r Rollout, now time.Time) {
 	if t.installed {
 		return
@@ -200,12 +200,12 @@ func (t *Target) arrive(r Rollout, now time.Time) {
 	t.catchUp(r, now)
 }
 
-// leave takes in that an updated device runs another version.
+// leave records that an updated device runs another version.
 func (t *Target) leave(r Rollout, version string, now time.Time) {
 	t.installed = false
 	isWatched := t.State == Watching || t.State == Healthy && r.watches(*t, now)
 	switch {
-	case t.isForeign(r, version) && (t.named || !isWatched): // otherwise it may be what the rollout's file calls itself
+	case t.isForeign(r, version) && (t.named || !isWatched): // otherwise the rollout's own file may be reporting this version
 		return
 	case t.Via == Watson && t.Phase > 0 && !t.named && (t.State == Watching || t.State == Healthy):
 		t.fail(ofDoubt, "reported a success, but says that it runs "+version+"; it has fallen back, or its fwVersion is not kept up to date", now)

@@ -62,7 +62,7 @@ func (s *Service) FirmwareNamed(ctx context.Context, tx *store.Tx, d mgmt.Name, 
 	return write()
 }
 
-// takeEarlierSuccess takes in a success that no round has seen yet. It would otherwise overrule what the device says after it.
+// takeEarlierSuccess processes a success that no round has seen yet. Otherwise it would override the device's later reports.
 func (s *Service) takeEarlierSuccess(ctx context.Context, tx *store.Tx, all []assignment) error {
 	i := slices.IndexFunc(all, func(a assignment) bool { return a.Via == Watson && a.busy() })
 	if i < 0 {
@@ -120,7 +120,7 @@ func firmwareArtifact(ctx context.Context, tx *store.Tx, d mgmt.Name, all []assi
 	return "", nil
 }
 
-// A managed is a connected device that can take a firmware action now.
+// A managed is a connected device that can accept a firmware action now.
 type managed struct {
 	Target
 	info  string
@@ -202,7 +202,7 @@ func (s *Service) tellAll(ctx context.Context, tx *store.Tx, r Rollout, all []ma
 		r.slots--
 		to := from
 		running := from.Runs
-		if from.Previous == "" { // the owner's word is better than none
+		if from.Previous == "" { // a version that the owner entered is better than none
 			running = cmp.Or(running, records.InfoField(m.info, "fwVersion"))
 		}
 		if err := s.beginTurn(ctx, tx, r, &to, Watson, from.action, running); err != nil {
@@ -219,8 +219,8 @@ func (s *Service) tellAll(ctx context.Context, tx *store.Tx, r Rollout, all []ma
 	return nil
 }
 
-// withNamedVersion takes in a version that a device has named before it was known which artifact that is about.
-// It returns the device's row after that.
+// withNamedVersion records a version that a device reported before its artifact was known.
+// It returns the device's updated row.
 func (s *Service) withNamedVersion(ctx context.Context, tx *store.Tx, r Rollout, m managed) (Target, error) {
 	if m.Runs != "" || m.named == "" || r.Plan.Force && alike(m.named, r.version) {
 		return m.Target, nil

@@ -46,10 +46,10 @@ type backend interface {
 type Store struct {
 	ring     *keyring.Ring
 	disk     *disk
-	backends []backend // the last one takes new files
+	backends []backend // new files go to the last one
 
-	all  sync.RWMutex // Hold reads, Sweep writes
-	orgs sync.Map     // auth.OrgID to the same for one organisation
+	all  sync.RWMutex // Hold takes the read lock, Sweep the write lock
+	orgs sync.Map     // auth.OrgID to a lock like all, for one organisation
 }
 
 // Open opens the store in dir, and removes what interrupted uploads left there.
@@ -73,7 +73,7 @@ func NewReplicated(r Replica, ring *keyring.Ring) *Store {
 
 func (s *Store) primary() backend { return s.backends[len(s.backends)-1] }
 
-// name hides the digest, which would tell a bucket's provider what the file is.
+// name returns the object name of f. It hides the digest, which would reveal the file to the bucket's provider.
 func (s *Store) name(f Ref) string {
 	return path.Join(string(f.Org), hex.EncodeToString(s.ring.MAC("artifact name", []byte(f.Org), []byte(f.SHA256))))
 }
@@ -89,8 +89,8 @@ func (s *Store) Hold() (release func()) {
 	return s.all.RUnlock
 }
 
-// Put stores a file, unless r differs from f. It then calls commit, which must make
-// the file one that Sweep keeps.
+// Put stores a file, and fails if the content of r does not match f. It then calls commit, which must
+// record a reference to the file so that Sweep keeps it.
 func (s *Store) Put(ctx context.Context, f Ref, r io.Reader, commit func() error) error {
 	sealer, err := s.ring.Sealer(ctx, f.Org)
 	if err != nil {

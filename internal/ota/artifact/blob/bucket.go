@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	partSize   = 16 << 20 // S3 takes 10,000 parts
+	partSize   = 16 << 20 // S3 allows 10,000 parts
 	prefixFile = "bucket-folder"
 )
 

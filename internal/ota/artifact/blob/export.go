@@ -20,8 +20,8 @@ const piece = 256 << 10
 // "NAME SIZE".
 type Records = func(add func(key, value []byte) error) error
 
-// Export returns an organisation's files for a backup. The caller must Hold them
-// from before it reads what refers to them.
+// Export returns an organisation's files for a backup. The caller must call Hold
+// before it reads the records that refer to the files.
 func (s *Store) Export(ctx context.Context, org auth.OrgID) Records {
 	return func(add func(key, value []byte) error) error {
 		names, err := s.list(ctx, org)
@@ -45,8 +45,8 @@ func (s *Store) Export(ctx context.Context, org auth.OrgID) Records {
 	}
 }
 
-// Import adds those of the exported files that are wanted. A file of which pieces are missing
-// is left out. The caller must Hold the files until something refers to them.
+// Import stores the exported files that are in wanted. It skips a file with missing pieces.
+// The caller must Hold the files until something refers to them.
 func (s *Store) Import(ctx context.Context, org auth.OrgID, records Records, wanted []Ref) error {
 	names := map[string]bool{}
 	for _, f := range wanted {

@@ -70,8 +70,8 @@ func (s *Store) ReadPart(ctx context.Context, p Part) ([]byte, error) {
 	return content, nil
 }
 
-// SweepParts deletes the parts of all uploads that open does not return. An upload must
-// be among those before its first part is stored.
+// SweepParts deletes the parts of all uploads that open does not return. open must
+// return an upload before its first part is stored.
 func (s *Store) SweepParts(ctx context.Context, open func() (map[string]bool, error)) (failed error) {
 	for _, b := range s.backends {
 		names, err := b.listParts(ctx)

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	attempts = 5 // in a row that bring no byte
+	attempts = 5 // consecutive attempts that receive no data
 	stall    = time.Minute
 )
 
@@ -36,7 +36,7 @@ func (r *Refusal) Error() string { return r.Detail }
 // Refused reads the problem document in an answer.
 func Refused(res *http.Response) *Refusal {
 	var p struct{ Detail string }
-	_ = json.NewDecoder(io.LimitReader(res.Body, 8<<10)).Decode(&p) // the status will do
+	_ = json.NewDecoder(io.LimitReader(res.Body, 8<<10)).Decode(&p) // the status alone is enough
 	return &Refusal{res.StatusCode, cmp.Or(p.Detail, "the server answered "+res.Status)}
 }
 
@@ -47,7 +47,7 @@ func Digest(r io.Reader) (string, int64, error) {
 	return hex.EncodeToString(sum.Sum(nil)), n, err
 }
 
-// File downloads what req asks for to name. Meanwhile it is in name.DIGEST.part.
+// File downloads the response to req into the file name. During the download, the data is in name.DIGEST.part.
 func File(c *http.Client, req *http.Request, name string, size int64, digest string) error {
 	sum, err := hex.DecodeString(digest)
 	if err != nil {

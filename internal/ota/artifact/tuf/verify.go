@@ -124,8 +124,8 @@ func (v Verified) Find(name, version string) (Target, error) {
 	return Target{}, fmt.Errorf("%.100s@%.100s is not signed; it may be quarantined or deleted", name, version)
 }
 
-// CheckChain reports whether a client that trusts the root before the added ones, or
-// the first if all are new, would follow to the last, and accept what online signs.
+// CheckChain checks that a client could follow the roots to the last one, and would accept signatures by online.
+// The client starts from the root before the added ones, or from the first root if all are new.
 func CheckChain(roots []string, added int, online ed25519.PrivateKey, now time.Time) (err error) {
 	defer malformed(&err)
 	for i := len(roots) - added; i < len(roots); i++ {
