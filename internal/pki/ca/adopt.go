@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// WhenVerified has fn called with each client certificate that passes, and the
+// WhenVerified registers fn, which is called with each verified client certificate and the
 // organisation of its authority. Call it before the first client connects.
 func (c *CA) WhenVerified(fn func(context.Context, auth.OrgID, *x509.Certificate)) { c.verified = fn }
 

@@ -16,7 +16,7 @@ func Fingerprint(cert *x509.Certificate) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// ParseFingerprint returns a fingerprint as Fingerprint writes it. It also takes capitals, colons and an ARN of AWS.
+// ParseFingerprint returns a fingerprint as Fingerprint writes it. It also accepts upper case, colons and an AWS ARN.
 func ParseFingerprint(text string) (string, error) {
 	if _, id, isARN := strings.Cut(text, ":cert/"); isARN {
 		text = id
@@ -28,8 +28,8 @@ func ParseFingerprint(text string) (string, error) {
 	return hex.EncodeToString(sum), nil
 }
 
-// HasOurForm reports whether a certificate names its device as ours do. Such names are believed once TLS has let
-// the certificate pass, so a registered fingerprint must never let it pass.
+// HasOurForm reports whether a certificate names its device as KeepMQ's certificates do. Such a name is trusted once TLS
+// has accepted the certificate, so a certificate of this form must never be accepted for a registered fingerprint.
 func HasOurForm(cert *x509.Certificate) bool {
 	_, ok := principalOf(cert)
 	return ok

@@ -9,6 +9,6 @@ const (
 	DeviceOfSerial = `SELECT 'device:' || name FROM ca_certificate WHERE org = $1 AND serial = LOWER(REPLACE($2, ':', '')) AND kind IN (1, 2)`
 	// HasAuthority is the condition that the store holds an authority.
 	HasAuthority = `(SELECT COUNT(*) FROM ca_authority) > 0`
-	// SelectMark selects the mark that tells the names of these authorities from those of others.
+	// SelectMark selects the mark that distinguishes the names of this store's authorities from those of others.
 	SelectMark = `SELECT mark FROM ca_mark WHERE id = 1`
 )

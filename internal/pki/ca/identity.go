@@ -114,7 +114,7 @@ func escapeAttribute(value string) string {
 	return b.String()
 }
 
-// maxSent is how many of the certificates that a client sends after its own are looked at.
+// maxSent limits how many certificates after the client's own are examined.
 const maxSent = 8
 
 // IssuerAmong returns the certificate among those that a client sent which signed cert, or nil.

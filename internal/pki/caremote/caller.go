@@ -41,7 +41,7 @@ func newCaller(address string, who *Identity, authority ed25519.PublicKey, name 
 	}
 	dialer := &tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTime}, Config: &tls.Config{
 		MinVersion: tls.VersionTLS13, RootCAs: roots, ServerName: name, Certificates: []tls.Certificate{who.tls},
-		// An authority of another version chooses HTTP, which tells more than a failed handshake.
+		// An authority of another version chooses HTTP, which gives a more useful error than a failed handshake.
 		NextProtos: []string{protocol, "h2", httpProtocol},
 	}}
 	dial := func(ctx context.Context) (net.Conn, error) {
@@ -93,7 +93,7 @@ func ask[In, Out any](ctx context.Context, c *caller, m rpc.Method[In, Out], in 
 	return out, errs.Wrap(errs.Unavailable, err, unreachable)
 }
 
-// askOnce is ask for what must not be done twice.
+// askOnce is like ask, for a method that must not be called twice.
 func askOnce[In, Out any](ctx context.Context, c *caller, m rpc.Method[In, Out], in In) (Out, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
@@ -104,7 +104,7 @@ func askOnce[In, Out any](ctx context.Context, c *caller, m rpc.Method[In, Out],
 	return out, errs.Wrap(errs.Unavailable, err, "there is no answer from the certificate authority; keepmq ca status shows whether it was done")
 }
 
-// rests refuses when a call has failed a moment ago, so that many who ask at one time do not each wait for that.
+// rests returns an error if a call has just failed, so that concurrent callers do not each wait for the same failure.
 func (c *caller) rests() error {
 	if at := c.failed.Load(); at != 0 && time.Since(time.Unix(0, at)) < restTime {
 		return errs.E(errs.Unavailable, unreachable)

@@ -1,14 +1,14 @@
-// Package caremote joins the certificate authority as a process of its own with the
-// rest of KeepMQ.
+// Package caremote connects KeepMQ to a certificate authority that runs as a separate
+// process.
 //
-// Each side has an identity, an Ed25519 key that it makes itself and that never
-// leaves it. A code that the authority gives out once tells the rest which key the
-// authority has, and tells the authority whom to let in; from then on each knows
+// Each side has an identity: an Ed25519 key that it generates itself and never shares.
+// The authority issues a one-time code, which gives the server the authority's key, and
+// proves to the authority that the server may pair. From then on each side knows
 // the other by its key. They call each other through package rpc, over TLS 1.3.
 //
-// The rest asks for signatures only. What was issued and revoked it knows from a
-// copy, which it keeps up to date and checks by itself, so that nobody who
-// connects waits for the authority.
+// The server asks only for signatures. It keeps an up-to-date copy of the issued and
+// revoked certificates and checks that copy itself, so that no connecting client
+// waits for the authority.
 package caremote
 
 import (

@@ -76,7 +76,7 @@ type limitedConn struct {
 
 func (c limitedConn) Read(p []byte) (int, error) { return c.reader.Read(p) }
 
-// refuseVersion answers a server from before package rpc in the form of error that it shows to its users.
+// refuseVersion rejects a server that predates package rpc, with an error in the format that such a server shows to its users.
 func (s *Server) refuseVersion(ctx context.Context, tc *tls.Conn) error {
 	const message = "the certificate authority runs a newer version of KeepMQ; upgrade this server to the same version"
 	stop := context.AfterFunc(ctx, func() { _ = tc.Close() }) // the read or write below reports it
@@ -124,7 +124,7 @@ func (s *Server) mux(peer ed25519.PublicKey) *rpc.Mux {
 	return mux
 }
 
-// handle serves a method to a peer for as long as that is paired: the handshake may be long ago.
+// handle serves a method only while the peer is still paired, because the handshake may have been long ago.
 func handle[In, Out any](s *Server, mux *rpc.Mux, peer ed25519.PublicKey, m rpc.Method[In, Out], fn func(context.Context, In) (Out, error)) {
 	m.Handle(mux, func(ctx context.Context, in In) (out Out, err error) {
 		ctx, cancel := context.WithTimeout(ctx, workTime)

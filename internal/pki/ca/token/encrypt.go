@@ -82,7 +82,7 @@ func (c *connection) findAES(s pkcs11.SessionHandle, label string) (pkcs11.Objec
 	return found[0], nil
 }
 
-// noAESKey is worth another connection, as errNoKey is: a module may not have seen a new key yet.
+// noAESKey, like errNoKey, is worth a retry on a new connection: a module may not have seen a new key yet.
 type noAESKey struct{ error }
 
 func (e noAESKey) Unwrap() error { return e.error }
