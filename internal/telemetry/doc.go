@@ -1,3 +1,3 @@
-// Package telemetry holds what becomes of the values in events: parsing them, the history
+// Package telemetry processes the values in events: parsing, the history
 // with its time-series database, queries, imports and alarms.
 package telemetry

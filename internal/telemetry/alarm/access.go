@@ -15,7 +15,7 @@ import (
 )
 
 // rulesWithinReach removes the rules for a device, a type or a group that cover no device
-// within reach. It also removes the names of contacts, and of groups that a may not see.
+// within reach. It also removes the names of contacts, and of groups that the actor may not see.
 func (s *Service) rulesWithinReach(ctx context.Context, a iam.Actor, org auth.OrgID, reach devices.Reach, rules []Rule) (kept []Rule, err error) {
 	if reach.All() == nil {
 		return rules, nil
@@ -48,7 +48,7 @@ func (s *Service) rulesWithinReach(ctx context.Context, a iam.Actor, org auth.Or
 	return kept, nil
 }
 
-// ruleWithinReach returns the whole of a rule, if a may know that it exists.
+// ruleWithinReach returns the complete rule, if the actor may know that it exists.
 func (s *Service) ruleWithinReach(ctx context.Context, a iam.Actor, org auth.OrgID, reach devices.Reach, name string) (Rule, error) {
 	r, err := s.rule(ctx, org, name)
 	if err != nil {
@@ -67,7 +67,7 @@ func (s *Service) ruleWithinReach(ctx context.Context, a iam.Actor, org auth.Org
 // sourceWithinReach returns the full name of a device or a topic, and the facts of a device.
 func (s *Service) sourceWithinReach(ctx context.Context, a iam.Actor, org auth.OrgID, reach devices.Reach, name string) (string, *devices.Facts, error) {
 	if !reach.Limited() {
-		a = server // finding a name takes no right to see readings
+		a = server // resolving a name needs no permission to see readings
 	}
 	if err := iam.CheckText("device", name, 1024); err != nil {
 		return "", nil, err
@@ -118,14 +118,14 @@ func (r *Rule) selectsAny(reached nameset.Union, members *devices.Matcher) bool 
 // withheld stands for a part of a rule that the caller may not see.
 const withheld = "(withheld)"
 
-// withholdText hides the text that a rule looks for: with an alarm, it would give away the reading.
+// withholdText hides the text that a rule matches, because together with an alarm it would reveal the reading.
 func (r *Rule) withholdText() {
 	if r.Equals != "" {
 		r.Equals = withheld
 	}
 }
 
-// receivable returns the devices whose readings a may see, which may be none.
+// receivable returns the devices whose readings the actor may see. The set may be empty.
 func (s *Service) receivable(ctx context.Context, a iam.Actor, org auth.OrgID) (access.DeviceSet, error) {
 	set, err := s.Access.Receivable(ctx, a, org)
 	if errs.CodeOf(err) == errs.Denied {
@@ -141,7 +141,7 @@ func (a *Alarm) redact(receivable access.DeviceSet) {
 	}
 }
 
-// mayRead reports whether a has alert:read for an alarm. If the check fails, the answer is no.
+// mayRead reports whether the actor has alert:read for an alarm. It returns false if the check fails.
 func (s *Service) mayRead(ctx context.Context, a iam.Actor, x Alarm) bool {
 	ctx, reach, err := s.Devices.Reach(ctx, a, x.org, rbac.AlertRead, rbac.SomeDevices)
 	if err != nil {

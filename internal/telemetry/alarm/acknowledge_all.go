@@ -27,7 +27,7 @@ type Acknowledgement struct {
 	Rule    string
 	Devices selector.Selector
 	Comment string
-	After   string // the next value of the previous call
+	After   string // the value of next that the previous call returned
 
 	// Preview, if it is set, gets the devices whose alarms would be acknowledged, and nothing is changed.
 	Preview *devices.Sample
@@ -89,7 +89,7 @@ func (s *Service) AcknowledgeAll(ctx context.Context, a iam.Actor, org auth.OrgI
 	return total, "", s.acknowledgeStorm(ctx, a, org, x.Rule)
 }
 
-// checkCondition refuses a condition with a name that does not exist among the devices that a may read.
+// checkCondition refuses a condition that uses a name which does not exist among the devices that the actor may read.
 func (s *Service) checkCondition(ctx context.Context, a iam.Actor, org auth.OrgID, where string) error {
 	if where == "" {
 		return nil
@@ -101,7 +101,7 @@ func (s *Service) checkCondition(ctx context.Context, a iam.Actor, org auth.OrgI
 	return reach.CheckCondition(ctx, s.DB, where)
 }
 
-// acknowledgeable returns the chosen devices for which a has alert:write. A condition also takes device:read.
+// acknowledgeable returns the chosen devices for which the actor has alert:write. A condition also needs device:read.
 func (s *Service) acknowledgeable(ctx context.Context, a iam.Actor, org auth.OrgID, chosen selector.Selector) (devices.Matcher, error) {
 	needed := []rbac.Permission{rbac.AlertWrite}
 	if chosen.Where != "" {

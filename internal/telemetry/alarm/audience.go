@@ -20,11 +20,11 @@ const (
 	maxCompared = 100 // devices of a rule that are compared with the contacts' groups and conditions
 )
 
-// An Audience is whom a rule reaches as things are.
+// An Audience says which contacts a rule currently notifies.
 type Audience struct {
 	// Told describes the first few, as in "night-shift after 15m". The last entry counts the others.
 	Told []string
-	// Warning says that it reaches nobody, or that a contact which it names gets nothing.
+	// Warning says that the rule reaches nobody, or that a contact which it names gets nothing.
 	Warning string
 }
 
@@ -39,7 +39,7 @@ func (s *Service) AudienceOf(ctx context.Context, a iam.Actor, org auth.OrgID, r
 	return all[0].Audience, err
 }
 
-// ReachesSomebody reports whether an organisation has a rule whose alarms somebody is told of.
+// ReachesSomebody reports whether an organisation has a rule whose alarms notify at least one contact.
 func (s *Service) ReachesSomebody(ctx context.Context, a iam.Actor, org auth.OrgID) (bool, error) {
 	if err := s.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 		return false, err
@@ -98,7 +98,7 @@ func (s *Service) fewDevices(ctx context.Context, org auth.OrgID, r *Rule) (all 
 	return all, err
 }
 
-// audience takes the result of fewDevices.
+// audience returns the rule's Audience among contacts. covered is the result of fewDevices.
 func (r *Rule) audience(contacts []*alert.Recipient, covered []*devices.Facts) (x Audience) {
 	var told []plan
 	var warnings []string

@@ -56,12 +56,12 @@ func (b *borrower) Observe(ctx context.Context, readings []tsdb.Reading, changed
 	return b.catchUp(ctx, readings, outdated)
 }
 
-// Stored implements history.Borrower. A watch that control built during the batch may not have found it in the history.
+// Stored implements history.Borrower. A watch that control built during the batch may have missed the batch in the history.
 func (b *borrower) Stored(ctx context.Context, readings []tsdb.Reading, changed bool) error {
 	return b.catchUp(ctx, readings, changed)
 }
 
-// catchUp has a batch judged by the watches that have changed since it began.
+// catchUp applies a batch again to the watches that have changed since the batch began.
 func (b *borrower) catchUp(ctx context.Context, readings []tsdb.Reading, outdated bool) error {
 	for updates := 0; outdated; updates++ {
 		if updates == maxUpdates {
@@ -98,7 +98,7 @@ func (b *borrower) update(ctx context.Context) (changed func(loanKey) bool, err 
 	joined := map[loanKey]bool{}
 	for id, c := range u.Members {
 		r := b.byID[id]
-		if r.members == nil { // it has passed over no source
+		if r.members == nil { // no source has been skipped for this rule
 			r.members = new(nameset.Of(c.Joined...))
 			continue
 		}
@@ -123,7 +123,7 @@ func (b *borrower) update(ctx context.Context) (changed func(loanKey) bool, err 
 	}, nil
 }
 
-// judge applies readings to all watches or, when it sees them again, to those that only selects.
+// judge applies readings to all watches. When a batch is repeated, the function only selects the watches.
 func (b *borrower) judge(ctx context.Context, readings []tsdb.Reading, only func(loanKey) bool) (outdated bool, err error) {
 	var all []referral
 	for series := range seriesOf(readings, b.byChannel) {
@@ -150,7 +150,7 @@ func (b *borrower) judge(ctx context.Context, readings []tsdb.Reading, only func
 	return b.refer(ctx, all)
 }
 
-// absorb applies readings to a watch, unless control must know of them. It reports whether it has.
+// absorb applies readings to a watch, unless they must be sent to control. It reports whether it applied them.
 func (p *packedWatch) absorb(r *Rule, series []tsdb.Reading) bool {
 	w := p.unpack()
 	var gapless coverage // gaps can only keep an alarm from being raised
@@ -188,7 +188,7 @@ func (b *borrower) refer(ctx context.Context, all []referral) (outdated bool, er
 	return outdated, nil
 }
 
-// Advance implements history.Borrower. It returns the watches whose deadlines have come.
+// Advance implements history.Borrower. It hands the watches whose deadlines have passed back to control.
 func (b *borrower) Advance(ctx context.Context, through int64) error {
 	b.through = through
 	var due []referral

@@ -18,17 +18,17 @@ import (
 // maxSample is how many devices a bundle's message names.
 const maxSample = 5
 
-// escalatedWord in a bundle's sample is no ID.
+// escalatedWord marks an escalation in a bundle's sample. It is not an alarm ID.
 const escalatedWord = "escalated"
 
-// A bundle is the alarms of one rule that one contact hears of together: its share of a storm, or what exceeds its
-// burst or its hourly limit. Its count is sent after groupWait. News follows once no alarm has joined for quietWait,
-// or after groupInterval if they keep coming. One more message goes when none of its alarms stands.
+// A bundle groups the alarms of one rule into shared messages to one contact: the contact's share of a storm, or the alarms beyond
+// its burst or hourly limit. The count is sent after groupWait. An update follows once no alarm has joined for quietWait,
+// or after groupInterval if alarms keep coming. A final message is sent when all its alarms have cleared.
 // Bundles change only under the board's lock.
 type bundle struct {
 	alert.Storm
 	contact, id string
-	sample      string // the IDs of some alarms that are news, and escalatedWord if any of the news is an escalation
+	sample      string // the IDs of some alarms not yet reported, and escalatedWord if any unreported alarm is an escalation
 	messages    int
 	pending     bool
 	due         time.Time
@@ -61,7 +61,7 @@ func (b *bundle) part() alert.Part {
 	return part
 }
 
-// join has a round of an alarm sent with a contact's bundle, which waits for more alarms first.
+// join adds a round of an alarm to a contact's bundle, which waits for more alarms before it is sent.
 func (x *router) join(ctx context.Context, p plan, a *Alarm, round int, wait time.Duration) (err error) {
 	b := x.bundles[p.ID]
 	if b == nil {
@@ -95,8 +95,8 @@ func (b *bundle) addToSample(id string, escalated bool) {
 	}
 }
 
-// planCount sets when a bundle that an alarm has joined is sent: after quietWait, but no later than its limit. The first
-// of the news sets that limit, by wait and by the last count. A restart forgets it, so the count goes when it is due then.
+// planCount schedules a bundle that an alarm has joined: after quietWait, but no later than its deadline. The first unreported alarm
+// sets the deadline, from wait and from the last count. A restart loses the deadline, so the count is then sent at its stored due time.
 func (x *router) planCount(b *bundle, wait time.Duration) {
 	limits := x.rule.countLimits
 	if !b.pending {
@@ -124,7 +124,7 @@ func (x *router) saveBundles(ctx context.Context) error {
 // sendBundles queues the counts that are due. Beyond the hourly limit, one is tried again after groupInterval.
 func (s *Service) sendBundles(ctx context.Context, b *board) error {
 	now := s.now()
-	// One that is due much later shows that the clock was set back.
+	// A due time far in the future shows that the clock was set back.
 	due, err := readBundles(ctx, s.DB, b.org, `pending AND (due_at <= $2 OR due_at > $3)`, now.UnixMicro(), now.Add(2*groupInterval).UnixMicro())
 	if err != nil {
 		return err
@@ -151,7 +151,7 @@ func (s *Service) sendBundles(ctx context.Context, b *board) error {
 	})
 }
 
-// changeBundles calls change for some bundles, as each is under the board's lock and as it was read before.
+// changeBundles calls change for each bundle under the board's lock, with its current state and the state that was read before.
 func (s *Service) changeBundles(ctx context.Context, b *board, bundles []bundle, change func(tx *store.Tx, now, before bundle) error) error {
 	for some := range slices.Chunk(bundles, maxSingles) {
 		b.mu.Lock()
@@ -175,8 +175,8 @@ func (s *Service) changeBundles(ctx context.Context, b *board, bundles []bundle,
 	return nil
 }
 
-// endBundles ends the bundles without a standing alarm. An end does not wait for groupInterval, but never comes before
-// the first count. It returns how many alarms it has read.
+// endBundles ends the bundles without a standing alarm. The final message does not wait for groupInterval, but never comes
+// before the first count. endBundles returns how many alarms it has read.
 func (s *Service) endBundles(ctx context.Context, b *board) (read int, err error) {
 	sent, err := readBundles(ctx, s.DB, b.org, `(messages > 0 OR NOT pending)`)
 	if err != nil {

@@ -135,7 +135,7 @@ func (s *Service) writeCheckpoint(ctx context.Context, b *board) error {
 	if err != nil {
 		return err
 	}
-	// The condition keeps what Reconfigured may have stored meanwhile.
+	// The WHERE clause keeps a newer row that Reconfigured may have stored meanwhile.
 	const q = `INSERT INTO alarm_checkpoint (org, since_ms, until_ms, gaps) SELECT id, $2, $3, $4 ` + records.FromOrg + `
 		ON CONFLICT (org) DO UPDATE SET since_ms = $2, until_ms = $3, gaps = $4 WHERE alarm_checkpoint.since_ms <= $2`
 	return s.DB.Update(ctx, func(tx *store.Tx) error {
@@ -144,7 +144,7 @@ func (s *Service) writeCheckpoint(ctx context.Context, b *board) error {
 			return err
 		}
 		if n == 0 {
-			b.stale.Store(true) // that has happened, or the organisation is gone
+			b.stale.Store(true) // Reconfigured has stored a newer row, or the organisation is gone
 			return nil
 		}
 		return b.insertPending(ctx, tx, started)

@@ -65,7 +65,7 @@ func (s *Service) cleanUp(ctx context.Context, org auth.OrgID, c cleanup) error 
 		return s.withBoard(ctx, org, func(ctx context.Context, b *board) error {
 			for r := range b.all {
 				if r.Name == c.rule {
-					return s.review(ctx, b, r, sources) // the successor tells its own alarms from the old
+					return s.review(ctx, b, r, sources) // the successor rule distinguishes its own alarms from the old ones
 				}
 			}
 			return s.apply(ctx, org, c.changes(sources))
@@ -112,7 +112,7 @@ func (s *Service) prune(ctx context.Context, org auth.OrgID, keep int64) error {
 	if err != nil || len(newest) == 0 {
 		return err
 	}
-	// One that has just cleared stays: its readings may be seen again after a crash.
+	// An alarm that has just cleared stays, because its readings may be seen again after a crash.
 	const q = `DELETE FROM alarm WHERE org = $1 AND published = state AND cleared_at < $4 AND found_at < $4
 		AND id IN (SELECT id` + cleared + `AND raised_at <= $2 ORDER BY raised_at LIMIT $3)`
 	return s.deleteInBatches(ctx, q, org, newest[0], s.batch, s.now().Add(-time.Minute).UnixMicro())

@@ -1,6 +1,6 @@
 package alarm
 
-// maxGaps bounds the gaps that are remembered. Older ones count as time of listening.
+// maxGaps limits the gaps that are remembered. Older gaps count as time in which the server listened.
 const maxGaps = 100
 
 // A gap is a time in which the server could not hear the devices.
@@ -12,7 +12,7 @@ type gap struct {
 // A coverage says when the server has listened to an organisation's events. Only such time
 // counts towards a silence or a delay.
 type coverage struct {
-	since int64 // nothing is known of earlier times; 0: nor of later ones
+	since int64 // nothing is known about earlier times; 0: nothing is known at all
 	until int64 // every event that arrived earlier has been judged
 	gaps  []gap // oldest first
 }

@@ -42,7 +42,7 @@ func (s *Service) clearStanding(ctx context.Context, tx *store.Tx, org auth.OrgI
 	return len(rules), nil
 }
 
-// forgetProgress deletes a source's mutes, and what is stored of its way to an alarm.
+// forgetProgress deletes a source's mutes, and its stored progress towards an alarm.
 func forgetProgress(ctx context.Context, tx *store.Tx, org auth.OrgID, source string) error {
 	for _, table := range []string{"alarm_pending", "alarm_late"} {
 		forget := `DELETE FROM ` + table + ` WHERE org = $1 AND source = $2
@@ -76,8 +76,8 @@ func (b *board) dropSetAside(now int64) {
 	}
 }
 
-// deleteIfOrphaned deletes the alarms and alerts of a source if that is a deleted device.
-// They quote its readings, and so go with its history.
+// deleteIfOrphaned deletes the alarms and alerts of a source if it is a deleted device.
+// They quote its readings, so they are deleted with its history.
 func (s *Service) deleteIfOrphaned(ctx context.Context, org auth.OrgID, name string) error {
 	source, _ := mapping.CutFormer(name)
 	return s.DB.Update(ctx, func(tx *store.Tx) error {

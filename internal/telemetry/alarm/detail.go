@@ -31,7 +31,7 @@ func (d Detail) Raising() string {
 }
 
 // Details explains alarms that the caller has got from List or Get. After an error it still
-// returns them all, some with only what their summaries say.
+// returns all of them, but some have only the information from their summaries.
 func (s *Service) Details(ctx context.Context, a iam.Actor, org auth.OrgID, alarms ...Alarm) ([]Detail, error) {
 	if len(alarms) == 0 {
 		return nil, nil
@@ -55,7 +55,7 @@ func (s *Service) Details(ctx context.Context, a iam.Actor, org auth.OrgID, alar
 	for i := range all {
 		d := &all[i]
 		rule, exists := byName[d.Rule]
-		// A rule that has been changed since no longer says what raised the alarm. A change of Equals does not show in the summary.
+		// A rule that has changed since no longer describes why the alarm was raised. A change of Equals does not show in the summary.
 		if !exists || rule.PublicCondition() != d.Condition || d.State == Cleared && rule.Equals != "" {
 			continue
 		}
@@ -66,7 +66,7 @@ func (s *Service) Details(ctx context.Context, a iam.Actor, org auth.OrgID, alar
 	return all, nil
 }
 
-// complete fills in what only a reader of the channel may know.
+// complete fills in the fields that only a reader of the channel may see.
 func (d *Detail) complete(ctx context.Context, reader *history.Reader, rule Rule) error {
 	channel, err := reader.Channel(ctx, d.Source, rule.Channel)
 	if err != nil {
@@ -95,7 +95,7 @@ func (d *Detail) complete(ctx context.Context, reader *history.Reader, rule Rule
 	return err
 }
 
-// unlessHidden returns err, unless it says that something is not there for the caller.
+// unlessHidden returns err, or nil if err says that something is missing or hidden from the caller.
 func unlessHidden(err error) error {
 	switch errs.CodeOf(err) {
 	case errs.Denied, errs.NotFound, errs.Invalid:

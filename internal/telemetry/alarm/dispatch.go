@@ -20,18 +20,18 @@ const (
 	// The standing alarms are reviewed after a change of contacts, mutes or rules. Changes of groups and
 	// rights are found by a review every reviewEvery, or less often if there are very many alarms.
 	reviewEvery   = time.Minute
-	reviewRestFor = 10 * time.Millisecond // each alarm that was read
-	// These are the same for a review after a change, and for the search for bundles that have ended.
+	reviewRestFor = 10 * time.Millisecond // of rest for each alarm that was read
+	// The same rest per alarm, for a review after a change and for the search for ended bundles.
 	changeRestFor = 500 * time.Microsecond
 	endRestFor    = 50 * time.Microsecond
 
-	// Reading the rights of more than manyContacts takes a while, so the result is used for reuseContacts.
-	// That shows nobody anything, because rights are checked again when a message is sent.
+	// Reading the rights of more than manyContacts contacts is slow, so the result is cached for reuseContacts.
+	// This reveals nothing, because rights are checked again when a message is sent.
 	manyContacts  = 50
 	reuseContacts = 10 * time.Second
 )
 
-// A dispatcher knows when a board has routing to do, so that a quiet one reads nothing. The zero dispatcher does everything at once.
+// A dispatcher tracks when a board has routing to do, so that an idle board reads nothing. In the zero dispatcher, everything is due now.
 type dispatcher struct {
 	version  atomic.Uint64 // rises when contacts, mutes or rules change
 	contacts atomic.Pointer[cachedContacts]
@@ -49,7 +49,7 @@ type cachedContacts struct {
 	read    time.Time
 }
 
-// wakeBy has dispatch look at what is due no later than at some time.
+// wakeBy makes dispatch check for due work no later than at the given time.
 func (d *dispatcher) wakeBy(at time.Time) {
 	for {
 		old := d.wakeAt.Load()
@@ -73,7 +73,7 @@ func (s *Service) recipients(ctx context.Context, org auth.OrgID) ([]*alert.Reci
 	return all, err
 }
 
-// dispatch routes the alarms and sends the bundles that are due, unless that is under way.
+// dispatch routes the alarms and sends the bundles that are due, unless another call is already doing so.
 // It holds the board's lock for a batch at a time.
 func (s *Service) dispatch(ctx context.Context, b *board) error {
 	d := &b.dispatcher

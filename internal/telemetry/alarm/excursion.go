@@ -14,21 +14,21 @@ import (
 type excursion struct {
 	began, raised int64        // they differ by the rule's delay
 	ended         int64        // stillOpen if no reading has ended it
-	first, last   tsdb.Reading // that raise and that clear it
-	// mayLack says that it ends after a much longer pause than the one before, so readings may still be on their way.
+	first, last   tsdb.Reading // the readings that raise it and that clear it
+	// mayLack says that the pause before its end is much longer than the previous one, so readings may still be on their way.
 	mayLack bool
 }
 
 const (
 	stillOpen = math.MaxInt64
-	// longerPause is by which factor a pause between readings must grow to look like missing ones.
+	// longerPause is the factor by which a pause between readings must grow to suggest that readings are missing.
 	longerPause = 3
 )
 
 // includes reports whether a time is within the excursion, or at its end.
 func (e *excursion) includes(at int64) bool { return e.began <= at && at <= e.ended }
 
-// findExcursions returns the excursions of a channel that have a time in one of some periods, which are in order.
+// findExcursions returns the excursions of a channel that overlap one of the periods, which must be sorted.
 func findExcursions(v tsdb.View, r *Rule, periods []latePeriod) (all []excursion, err error) {
 	scanned := int64(-1) // no excursion up to this time is left to find
 	for _, p := range periods {
@@ -55,8 +55,8 @@ func findExcursions(v tsdb.View, r *Rule, periods []latePeriod) (all []excursion
 	return all, nil
 }
 
-// findCalm returns where a scan must begin to be in the right state at some time: at an earlier reading that would
-// clear any alarm, or else at the beginning of the history. For a rate, that is the reading from which it is measured.
+// findCalm returns where a scan must begin to have the right state at the time before: at an earlier reading that would clear
+// any alarm, or else at the beginning of the history. For a rate, it is the reading from which the rate is measured.
 func findCalm(v tsdb.View, r *Rule, before int64) (int64, error) {
 	for span := time.Minute.Milliseconds(); span < before; span *= 32 {
 		probe := watch{firing: true}
@@ -90,7 +90,7 @@ func readingOf(p tsdb.Point) tsdb.Reading {
 	return tsdb.Reading{Time: p.Time, Arrived: p.Time, Value: p.Sum, Residue: p.Residue, Text: p.Text}
 }
 
-// An excursionScan drives a watch with recorded readings, up to the first after some time that violates nothing.
+// An excursionScan feeds recorded readings to a watch. It stops at the first reading after a given time that violates nothing.
 type excursionScan struct {
 	rule  *Rule
 	until int64

@@ -40,7 +40,7 @@ const (
 	ToldNot   = "no"
 )
 
-// Explain makes the decisions of routing for an alarm that has not been raised.
+// Explain runs the routing decisions for an alarm without raising it.
 func (s *Service) Explain(ctx context.Context, a iam.Actor, org auth.OrgID, rule, source string) (x Explanation, err error) {
 	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.AlertRead, rbac.SomeDevices)
 	if err != nil {
@@ -82,7 +82,7 @@ func (s *Service) Explain(ctx context.Context, a iam.Actor, org auth.OrgID, rule
 	return x, nil
 }
 
-// verdict is for an alarm whose steps count from some time. held says why that is not now.
+// verdict returns the Verdict for an alarm whose steps count from the time from. held says why that time is not now.
 func (p plan) verdict(from time.Time, held string) Verdict {
 	v := Verdict{ContactID: p.ID, Contact: p.Label, Format: p.Format, Told: ToldNot, Reason: p.reason}
 	if p.reason != "" {
@@ -113,7 +113,7 @@ func (p plan) verdict(from time.Time, held string) Verdict {
 	return v
 }
 
-// visibleContacts returns all contacts, or to a caller who is limited to groups only their own.
+// visibleContacts returns all contacts. A caller who is limited to groups gets only their own.
 func (s *Service) visibleContacts(ctx context.Context, a iam.Actor, org auth.OrgID, reach devices.Reach) ([]*alert.Recipient, error) {
 	all, err := s.recipients(ctx, org)
 	if err != nil {
@@ -162,7 +162,7 @@ func (s *Service) Notifications(ctx context.Context, a iam.Actor, org auth.OrgID
 	for _, d := range deliveries {
 		bundled := d.Part.ID != ""
 		if bundled && !d.FollowUp && d.Part.Number != x.told[inBundle+d.Part.ID].first {
-			continue // that message had the news of other alarms
+			continue // that message was about other alarms
 		}
 		n := Notification{Contact: "a deleted contact", News: "raised", Bundled: bundled,
 			State: d.State, Queued: d.Created, Ended: d.Ended, Attempts: d.Attempts, Error: d.Error}

@@ -58,7 +58,7 @@ func (f forAlerts) Current(ctx context.Context, org auth.OrgID, id string) (now 
 
 func (f forAlerts) FollowUpFor(ctx context.Context, org auth.OrgID, id, contact string) (stands bool, err error) {
 	b := f.s.board(org)
-	b.mu.Lock() // routing writes the column told under it
+	b.mu.Lock() // routing writes the column told under this lock
 	defer b.mu.Unlock()
 	err = f.s.DB.Update(ctx, func(tx *store.Tx) error {
 		found, err := queryAlarms(ctx, tx, `SELECT `+columns+` FROM alarm WHERE org = $1 AND id = $2 AND cleared_at = 0`, org, id)

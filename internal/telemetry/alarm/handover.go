@@ -16,8 +16,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// handOver is a devices.HandoverHook. An alarm belongs to the customer in whose period it was raised. The standing ones
-// clear, so that the former customer's contacts learn of their end, and the next reading raises one for the next customer.
+// handOver is a devices.HandoverHook. An alarm belongs to the customer in whose period it was raised. Standing alarms clear,
+// so that the former customer's contacts are notified of their end. The next reading raises a new alarm for the next customer.
 func (s *Service) handOver(ctx context.Context, tx *store.Tx, org auth.OrgID, h records.Handover) (string, error) {
 	standing, err := s.clearStanding(ctx, tx, org, h.Source, reasonHandedOver)
 	if err != nil {
@@ -39,7 +39,7 @@ func (c change) isOfFormerCustomer(tombstones records.Lineage) bool {
 	return c.past != nil && slices.ContainsFunc(tombstones, func(t records.Tombstone) bool { return c.past.began < t.HandedOver })
 }
 
-// pastOf returns the devices of whose alarms a reach has some, and their periods.
+// pastOf returns the devices of which some alarms are within reach, and the periods that are within reach.
 func (s *Service) pastOf(ctx context.Context, org auth.OrgID, reach devices.Reach) (devices.Matcher, devices.Tenures, error) {
 	within, err := s.Devices.PastMatcher(ctx, reach)
 	if err != nil {
@@ -49,7 +49,7 @@ func (s *Service) pastOf(ctx context.Context, org auth.OrgID, reach devices.Reac
 	return within, tenures, err
 }
 
-// formerReadings are the devices that somebody's groups have handed over, and the periods in which she may see their readings.
+// formerReadings are the devices that a user's groups have handed over, and the periods in which the user may see their readings.
 type formerReadings struct {
 	devices nameset.Set
 	tenures devices.Tenures

@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 )
 
-// AddInputs sets Inputs for the alarms on computed channels, as far as the caller may read those and they can be read in time.
+// AddInputs sets Inputs for the alarms on computed channels, if the caller may read the inputs and they can be read in time.
 func (s *Service) AddInputs(ctx context.Context, a iam.Actor, org auth.OrgID, all []Alarm) {
 	ctx, cancel := context.WithTimeout(iam.ForOrg(ctx, org), readingsTimeout)
 	defer cancel()
@@ -39,7 +39,7 @@ func (s *Service) AddInputs(ctx context.Context, a iam.Actor, org auth.OrgID, al
 	}
 }
 
-// inputsOf returns what a computed channel's inputs were when an alarm was raised.
+// inputsOf returns the values of a computed channel's inputs at the time an alarm was raised.
 func (s *Service) inputsOf(ctx context.Context, reader *history.Reader, x *Alarm, channel string) (string, error) {
 	at, err := store.Value[int64](ctx, s.DB, `SELECT reading_ms FROM alarm WHERE org = $1 AND id = $2`, x.org, x.ID)
 	if err != nil {

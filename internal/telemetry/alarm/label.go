@@ -50,7 +50,7 @@ func labelNotice(n *alert.AlarmNotice, r *Rule, display *history.Display) {
 	}
 }
 
-// Labels has what device types set for their channels, by type and channel.
+// Labels holds the display settings of device types, by type and channel.
 type Labels map[string]map[string]history.Display
 
 // within returns the labels of the types that a rule may cover.
@@ -91,7 +91,7 @@ func withUnit(unit string) func(float64) string {
 	return func(v float64) string { return strings.TrimSpace(number(v) + " " + unit) }
 }
 
-// labelled returns the channels that have r.Channel as their label. Those that the rule's devices have sent win over others.
+// labelled returns the channels that have r.Channel as their label. It prefers channels that the rule's devices have sent.
 func (s *Service) labelled(ctx context.Context, reader *history.Reader, r Rule) ([]string, error) {
 	all, err := reader.AllDisplays(ctx)
 	if err != nil {

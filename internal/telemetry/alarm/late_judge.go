@@ -11,20 +11,20 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// doubtWait is for how long after its last late reading an excursion waits whose end may be missing.
+// doubtWait is how long an excursion whose end may be missing waits after its last late reading.
 const doubtWait = 20 * time.Second
 
-// A lateCase is the noted periods of one rule and source, and what the history has there.
+// A lateCase holds the noted periods of one rule and source, and the excursions that the history has in them.
 type lateCase struct {
 	source         string
 	first, arrived int64 // of all periods
 	excursions     []excursion
 
 	keepFrom int64 // periods from this time on are to be judged again,
-	retry    int64 // but not before this one
+	retry    int64 // but not before this time
 }
 
-// postpone has the periods from some time on judged again later.
+// postpone schedules the periods from a given time on to be judged again later.
 func (c *lateCase) postpone(from, until int64) {
 	if c.keepFrom == stillOpen || until < c.retry {
 		c.retry = until
@@ -84,7 +84,7 @@ func (s *Service) judgeLateOf(ctx context.Context, b *board, r *running, through
 	}
 }
 
-// readLateCase postpones a channel that cannot be read, so that it holds up no other.
+// readLateCase reads the lateCase of a source. It postpones a channel that cannot be read, so that other channels are not delayed.
 func (s *Service) readLateCase(ctx context.Context, r *running, source string, through int64) (lateCase, error) {
 	c := lateCase{source: source, first: through, keepFrom: stillOpen}
 	const q = `SELECT from_ms, to_ms, first_ms, arrived_ms FROM alarm_late WHERE org = $1 AND rule = $2 AND source = $3 ORDER BY hour`
@@ -107,7 +107,7 @@ func (s *Service) readLateCase(ctx context.Context, r *running, source string, t
 	return c, ctx.Err()
 }
 
-// decideLate stores the alarms of some cases, and then what is left of their periods. The caller holds the board's lock.
+// decideLate stores the alarms of some cases, and then their remaining periods. The caller holds the board's lock.
 func (s *Service) decideLate(ctx context.Context, r *running, cases []lateCase, through int64) error {
 	org := r.board.org
 	var changes []change
@@ -215,7 +215,7 @@ func (s *Service) readAlarmTimes(ctx context.Context, r *running, c *lateCase) (
 	return store.Collect(ctx, s.DB, fields, q, r.board.org, r.Name, c.source, c.excursions[0].began)
 }
 
-// correctTimes gives an alarm that was found in a part of an upload the times that the rest shows. Nobody is told again.
+// correctTimes corrects the times of an alarm that was found in a partial upload, once the rest has arrived. Nobody is notified again.
 func (s *Service) correctTimes(ctx context.Context, r *running, a alarmTimes, e *excursion) error {
 	if !a.late || a.raised == e.raised && a.cleared == e.ended {
 		return nil
@@ -231,7 +231,7 @@ func (s *Service) correctTimes(ctx context.Context, r *running, a alarmTimes, e 
 	})
 }
 
-// backdate gives a standing alarm the time at which late readings show that it began. Its later messages have that time.
+// backdate moves the start of a standing alarm to the time that late readings show. Its later messages use that time.
 func (s *Service) backdate(ctx context.Context, r *running, a alarmTimes, raised int64) error {
 	org := r.board.org
 	return s.DB.Update(ctx, func(tx *store.Tx) error {

@@ -21,7 +21,7 @@ import (
 // judgeLate reads the history around those times. So the order of an upload does not matter, a crash loses nothing, and
 // readings that did not come in events, such as imported ones, raise no alarm.
 
-// lateNotes are what a board has to write to alarm_late.
+// lateNotes holds the data that a board has yet to write to alarm_late.
 type lateNotes struct {
 	readings map[watchKey][]tsdb.Reading // late ones, which may be in the history already
 	due      map[watchKey][]tsdb.Reading // when deferred alarms were due; only Time and Arrived are set
@@ -56,7 +56,7 @@ func (n *lateNotes) addSetBack(key watchKey, from int64) {
 	delete(n.readings, key)
 }
 
-// observeEvent is watch.observe, and leaves the past to judgeLate.
+// observeEvent is like watch.observe, but leaves readings about the past to judgeLate.
 func (b *board) observeEvent(r *running, w *watch, event []tsdb.Reading) (present []transition) {
 	key, before := watchKey{r, event[0].Source}, w.timeline
 	late := w.lateViolations(&r.Rule, event)

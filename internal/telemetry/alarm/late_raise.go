@@ -38,7 +38,7 @@ func (x *router) raiseOnePast(ctx context.Context, c change, grouped bool) error
 	if err := x.routePast(ctx, &a, raising); err != nil {
 		return err
 	}
-	// Subscribers get only its end, as if they had been sent its beginning.
+	// Subscribers get only the alarm's end, as if they had been sent its beginning.
 	const insert = `INSERT INTO alarm (org, id, rule, source, severity, grouped, summary, told, muted_until, raised_at, cleared_at, found_at, reading_ms,
 		state, published, notified, reading_at) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, 'cleared', 'active', FALSE, 0)`
 	err = sealed.Exec(ctx, x.tx, insert, a.org, a.ID, a.Rule, a.Source, a.Severity, grouped, sealed.AlarmSummary.Arg(a.Summary, a.org, a.ID),
@@ -60,8 +60,8 @@ func (x *router) raiseOnePast(ctx context.Context, c change, grouped bool) error
 	return self.Record(ctx, x.tx, a.org, "alarm.clear", a.ID, map[string]any{"rule": a.Rule, "late": true})
 }
 
-// routePast is route for an alarm that is over. It tells those who get the first round, if their hours are now or were then.
-// Mutes and the rule's hours hold it back if they lasted until its end, and so does a mute that is in force now.
+// routePast is like route, for an alarm that is over. It notifies the contacts of the first round whose hours apply now or applied then.
+// Mutes and the rule's hours suppress the alarm if they lasted until its end. A mute that is in force now suppresses it too.
 func (x *router) routePast(ctx context.Context, a *Alarm, n alert.AlarmNotice) error {
 	device := x.facts[a.Source]
 	mutes := slices.DeleteFunc(slices.Clone(x.mutes), func(m Mute) bool { return m.Created.After(a.Cleared) && m.Until.Before(x.at) })

@@ -39,7 +39,7 @@ func (s *Service) Lend(org auth.OrgID, m *rpc.Mux) history.Lender {
 // Changed implements history.Lender.
 func (l *lender) Changed() bool { return l.b.version.Load() >= l.next.Load() }
 
-// Reset implements history.Lender. What the borrower has seen is lost, so the watches are rebuilt as after a crash.
+// Reset implements history.Lender. The borrower's state is lost, so the watches are rebuilt as after a crash.
 func (l *lender) Reset() {
 	if l.next.Load() != 0 {
 		l.b.stale.Store(true)

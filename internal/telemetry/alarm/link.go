@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// linkLife is how long after an alarm has cleared its links still say so.
+	// linkLife is how long an alarm's links keep working after it has cleared.
 	linkLife = 7 * 24 * time.Hour
 	// maxLinkedDevices is how many devices the page of a count's link names.
 	maxLinkedDevices = 20
@@ -25,7 +25,7 @@ const (
 
 var errInvalidLink = errs.E(errs.NotFound, "this link is incomplete, or no longer valid; sign in to see the alarm")
 
-// A LinkedAlarm is what the link /ack/ORG/ID/PROOF shows: an alarm, or a bundle as if it were one. It has no more than a message would.
+// A LinkedAlarm is the content of the page /ack/ORG/ID/PROOF: an alarm, or a bundle shown as one alarm. It reveals no more than a message.
 type LinkedAlarm struct {
 	Alarm
 	Device alert.DeviceLabel
@@ -172,7 +172,7 @@ func sourcesOfAlarms(alarms []Alarm) []string {
 	return sources
 }
 
-// AcknowledgeLinked acknowledges the active alarms of such a link in its contact's name.
+// AcknowledgeLinked acknowledges the active alarms of a link in the name of the link's contact.
 // from is the address that the request came from.
 func (s *Service) AcknowledgeLinked(ctx context.Context, org auth.OrgID, id, proof, from string) error {
 	x, err := s.Linked(ctx, org, id, proof)

@@ -26,13 +26,13 @@ type Filter struct {
 	Cleared bool     // cleared alarms too
 	Sources []string // only those of these devices, as TYPE:ID or ID, or topics; none: all
 	Rule    string   // only those of this rule
-	// Chosen, unless it is nil, tells the sources whose alarms are wanted. It must not use the database.
+	// Chosen, unless it is nil, selects the sources whose alarms are wanted. It must not use the database.
 	Chosen func(source string) bool
 
 	id string
 }
 
-// cursor returns where the page after a begins.
+// cursor returns the cursor of the page that follows this alarm.
 func (a Alarm) cursor() string {
 	cleared := 0
 	if a.State == Cleared {
@@ -73,7 +73,7 @@ type listing struct {
 // query returns the statement for the raised_at, id and source of some alarms after a position.
 func (l listing) query(after position, limit int) (string, []any) {
 	q := iam.Statement{Args: []any{l.org}, Where: []string{"org = $1"}}
-	cleared, raised := "cleared_at + 0", "raised_at + 0" // which keeps the planner from the indexes by time
+	cleared, raised := "cleared_at + 0", "raised_at + 0" // "+ 0" stops the query planner from using the indexes by time
 	switch {
 	case l.id != "":
 		q.And("id = %s", l.id)

@@ -185,7 +185,7 @@ func (l *loader) review(ctx context.Context, r *running, sources []string, judge
 	}
 	for _, source := range unwatched {
 		if r.unlisted && r.selects(source, members) {
-			r.recall(source, true) // a borrower may take it for an outsider
+			r.recall(source, true) // a borrower may think that it is outside the rule
 		}
 		stored := states[source]
 		if c, found := l.b.cleanups[r.Name]; found && stored.firingSince != 0 && stored.firingSince <= c.until {
@@ -269,12 +269,12 @@ func (l *loader) judgeLatest(r *running, w *watch, last latest) {
 	}
 }
 
-// latest is the reading that arrived last in an event of a channel. Without one, Arrived is 0.
+// latest is the reading of a channel that arrived last in an event. If there is none, Arrived is 0.
 type latest struct {
 	tsdb.Reading
 	current  bool  // it was no late upload
 	newest   int64 // the time of the channel's newest reading
-	imported bool  // the channel has readings, but none of an event
+	imported bool  // the channel has readings, but none came in an event
 }
 
 // is reports whether x is a reading of an event that was judged.
@@ -307,7 +307,7 @@ func (l *loader) readLatest(ctx context.Context, name tsdb.Name) (latest, error)
 // parallelReads is how many channels prefetch reads at a time.
 const parallelReads = 32
 
-// prefetch fills the cache of readLatest, without waiting for a round trip for each source.
+// prefetch fills the cache of readLatest in parallel, to avoid waiting for one round trip per source.
 func (l *loader) prefetch(ctx context.Context, channel string, sources []string) error {
 	for some := range slices.Chunk(sources, parallelReads) {
 		var found [parallelReads]latest
@@ -354,8 +354,8 @@ func (l *loader) fetchLatest(ctx context.Context, name tsdb.Name) (latest, error
 	return x, err
 }
 
-// inspect sets newest, and reports whether x was current. It was not if another reading was
-// taken between x and x's arrival. Those with later times are imported, or from a clock that was ahead.
+// inspect sets newest, and reports whether x was current. It was not if another reading was taken between
+// x's own time and its arrival. Readings with even later times are imported, or from a clock that was ahead.
 func (x *latest) inspect(v tsdb.View) (current bool, err error) {
 	newest, ok, err := v.Last()
 	if err != nil {

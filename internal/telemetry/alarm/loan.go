@@ -8,9 +8,9 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// When the leaders of partitions record, control lends them copies of its watches. A borrower judges readings on its copy for
-// as long as no alarm is raised or cleared, and no delay begins or ends. Otherwise it refers them to control, together with
-// the copy as it was before them. It also returns a copy before control's time can reach the watch's deadline.
+// When partition leaders record readings, control lends them copies of its watches. A borrower judges readings on its copy as
+// long as no alarm is raised or cleared, and no delay begins or ends. Otherwise it sends the readings to control, together with the
+// copy as it was before them. It also returns a copy before control's time can reach the watch's deadline.
 // So every alarm is decided in control, on the same state as without partitions.
 const (
 	callUpdate rpc.Method[struct{}, loanUpdate] = "alarms.update"
@@ -23,24 +23,24 @@ type loanKey struct {
 	Source string
 }
 
-// A loanUpdate is what has changed for a borrower.
+// A loanUpdate holds the changes that a borrower has not seen yet.
 type loanUpdate struct {
 	Running  []uint64                // all rules
 	Added    map[uint64]Rule         // those that it does not know yet
 	Members  map[uint64]memberChange // by rule
-	Unlisted []uint64                // rules with too many members for that
+	Unlisted []uint64                // rules with too many members to list
 	Recalled map[loanKey]bool        // loans that are void; true: the watch must see the current batch again
 }
 
 // A memberChange updates the devices of a rule's group and condition, which begin empty.
 type memberChange struct{ Joined, Left []string }
 
-// A referral ends a loan, if there is one, and has control judge readings, if there are any.
+// A referral ends a loan, if there is one, and asks control to judge its readings, if there are any.
 type referral struct {
 	Key      loanKey
 	Watch    *packedWatch        `cbor:",omitempty"`
 	Readings tsdb.PackedReadings `cbor:",omitempty"`
-	Backlog  bool                `cbor:",omitempty"` // they may be from an earlier layout, and the source another borrower's by now
+	Backlog  bool                `cbor:",omitempty"` // they may be from an earlier layout, and the source may now belong to another borrower
 	Again    bool                `cbor:",omitempty"` // the watch may have seen some of them, or loaded them from the history
 }
 

@@ -50,7 +50,7 @@ func (m *Mute) covers(rule, source string, device *devices.Facts) bool {
 	return len(m.Within) == 0 || device.InAny(m.Within)
 }
 
-// within reports whether a mute is about nothing but what somebody reaches. device has the facts of its Source.
+// within reports whether everything that a mute covers is within reach. device holds the facts of the mute's Source.
 func (m *Mute) within(reach devices.Reach, device *devices.Facts) bool {
 	switch {
 	case len(m.Within) > 0:
@@ -61,7 +61,7 @@ func (m *Mute) within(reach devices.Reach, device *devices.Facts) bool {
 	return reach.Covers(device)
 }
 
-// readMutes returns the mutes that have not ended, those that end first at the front. A customer's end with her account.
+// readMutes returns the mutes that have not ended, ordered by their end. A customer's mutes end with the customer's account.
 func readMutes(ctx context.Context, from store.Viewer, org auth.OrgID, now time.Time) ([]Mute, error) {
 	const q = `SELECT id, rule, source, group_id, reach, comment, created_by, created_at, until_at FROM alarm_mute
 		WHERE org = $1 AND until_at > $2 AND (reach = '' OR maker IN (` + records.EnabledAccounts + `)) ORDER BY until_at, id`
@@ -113,8 +113,8 @@ func (s *Service) mutesFor(ctx context.Context, a iam.Actor, org auth.OrgID, p r
 	return slices.DeleteFunc(all, func(m Mute) bool { return !m.within(reach, facts[m.Source]) }), nil
 }
 
-// Mute stores a mute, of which the caller gives Rule, Source, Group, Until and Comment.
-// That of a caller who is limited to groups applies only to the devices in them.
+// Mute stores a mute. The caller fills in Rule, Source, Group, Until and Comment.
+// If the caller is limited to groups, the mute applies only to the devices in those groups.
 func (s *Service) Mute(ctx context.Context, a iam.Actor, org auth.OrgID, m Mute) (Mute, error) {
 	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.AlertWrite, rbac.SomeDevices)
 	if err != nil {
@@ -151,7 +151,7 @@ func (m *Mute) check() error {
 	return mistakes.Err()
 }
 
-// resolveMute checks that what a mute names exists within reach, and completes the name of its device.
+// resolveMute checks that everything a mute names exists within reach, and completes the name of its device.
 func (s *Service) resolveMute(ctx context.Context, a iam.Actor, org auth.OrgID, reach devices.Reach, m *Mute) (err error) {
 	if reach.Limited() && len(m.Within) == 0 {
 		return errs.E(errs.Denied, "your account is limited to groups and has none, so there is nothing that you can mute")
@@ -216,7 +216,7 @@ func (s *Service) Unmute(ctx context.Context, a iam.Actor, org auth.OrgID, id st
 	})
 }
 
-// changeMutes commits a change. The standing alarms show it before it returns, if they are no more than a batch.
+// changeMutes commits a change. If the standing alarms fit into one batch, they are updated before it returns.
 func (s *Service) changeMutes(ctx context.Context, org auth.OrgID, change func(*store.Tx) error) error {
 	ctx = iam.ForOrg(ctx, org)
 	if err := s.DB.Update(ctx, change); err != nil {
@@ -230,7 +230,7 @@ func (s *Service) changeMutes(ctx context.Context, org auth.OrgID, change func(*
 	return nil
 }
 
-// Ways returns how containment ends the mutes with which an intruder may hide what he does.
+// Ways returns how containment ends mutes, which an intruder may use to hide their actions.
 func (s *Service) Ways() containment.Ways {
 	open := func(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (bool, error) {
 		return store.Value[bool](ctx, tx, `SELECT until_at > $3 FROM alarm_mute WHERE org = $1 AND id = $2`, org, id, s.now().UnixMicro())

@@ -15,8 +15,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// During returns the alarms that stood at any time from one time to before another, oldest first. It has those within a's reach
-// whose source is chosen; chosen must not use the database. pruned reports that older ones may have been deleted to make room.
+// During returns the alarms that were active at any time in a half-open interval, oldest first. It includes those within the actor's reach
+// whose source chosen accepts; chosen must not use the database. pruned reports that older alarms may have been deleted to make room.
 func (s *Service) During(
 	ctx context.Context, a iam.Actor, org auth.OrgID, from, to time.Time, chosen func(source string) bool,
 ) (all []Alarm, pruned bool, _ error) {
@@ -109,7 +109,7 @@ func (s *Service) LimitSet(ctx context.Context, a iam.Actor, org auth.OrgID) (Li
 	return set, nil
 }
 
-// Range returns between which values a source's channel meets no rule. An end without a limit is infinite.
+// Range returns the interval in which a source's channel violates no rule. An end without a limit is infinite.
 func (set LimitSet) Range(source, channel string) (lowest, highest float64) {
 	lowest, highest = math.Inf(-1), math.Inf(1)
 	for _, x := range set.byChannel[channel] {

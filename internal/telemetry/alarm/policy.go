@@ -26,14 +26,14 @@ const (
 	slowestReminder = 24 * time.Hour
 )
 
-// A Policy says whom a rule tells, and when. With the zero Policy, each contact's own choice decides.
+// A Policy says whom a rule notifies, and when. With the zero Policy, each contact's own settings decide.
 type Policy struct {
 	Notify   []string `json:"notify,omitempty"` // the names of the contacts that are told at once, in place of the others
 	Escalate []Step   `json:"escalate,omitempty"`
 	Hours    string   `json:"hours,omitempty"` // outside them its alarms are muted
 }
 
-// A Step tells a contact of an alarm that is still active after some time.
+// A Step notifies a contact of an alarm that is still active after some time.
 type Step struct {
 	After   time.Duration `json:"after"`
 	Contact string        `json:"contact"`
@@ -80,7 +80,7 @@ func (p Policy) checkPolicy() error {
 	return err
 }
 
-// checkContacts refuses a name that is no contact's, unless the rule had it before. An import may lack a contact with secrets.
+// checkContacts refuses a name that is not a contact, unless the rule had it before. An import may lack a contact with secrets.
 func (s *Service) checkContacts(ctx context.Context, org auth.OrgID, p, old Policy) error {
 	if resource.IsImporting(ctx) {
 		return nil
@@ -109,7 +109,7 @@ func hasName(all []*alert.Recipient, name string) bool {
 	return slices.ContainsFunc(all, func(c *alert.Recipient) bool { return c.Name == name })
 }
 
-// A plan says when one contact is told of a rule's alarms, if it hears of the device.
+// A plan says when one contact is notified of a rule's alarms, provided that the contact covers the device.
 type plan struct {
 	*alert.Recipient
 	waits   []time.Duration // one for each round, in order
@@ -118,8 +118,8 @@ type plan struct {
 	reason  string // why it is never told
 }
 
-// planFor decides for one contact. A rule that names it overrides its choice of rules and severities,
-// but never its devices, its hours or its rights.
+// planFor returns the plan for one contact. A rule that names the contact overrides the contact's choice of rules
+// and severities, but never its devices, its hours or its rights.
 func (r *Rule) planFor(c *alert.Recipient, severity alert.Severity) plan {
 	p := plan{Recipient: c, reason: c.Problem}
 	if slices.Contains(r.Notify, c.Name) {
@@ -137,14 +137,14 @@ func (r *Rule) planFor(c *alert.Recipient, severity alert.Severity) plan {
 	}
 	p.waits = []time.Duration{0}
 	p.reason = cmp.Or(p.reason, c.Declines(r.Name, severity))
-	// Subscriptions have no name for a rule to give, and a contact that has chosen this very rule is as good as named.
+	// A rule cannot name a subscription, which has no name. A contact that has chosen this rule explicitly counts as named.
 	if p.reason == "" && len(r.Notify) > 0 && c.Name != "" && len(c.Rules) == 0 {
 		p.reason = "the rule names other contacts to notify"
 	}
 	return p
 }
 
-// rounds returns how many messages are due for an alarm of some age, and at which age the next one is, or 0.
+// rounds returns how many messages are due for an alarm of some age, and the age at which the next one is due, or 0.
 func (p plan) rounds(age time.Duration) (due int, next time.Duration) {
 	for _, next = range p.waits {
 		if next > age {

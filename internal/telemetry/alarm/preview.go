@@ -32,7 +32,7 @@ type Preview struct {
 	Warning string    // as Rule.Warning
 }
 
-// Preview judges recorded readings by a rule, which needs no name. It stores nothing, and takes the same rights as Create.
+// Preview evaluates a rule, which needs no name, on recorded readings. It stores nothing, and needs the same rights as Create.
 func (s *Service) Preview(ctx context.Context, a iam.Actor, org auth.OrgID, r Rule) (Preview, error) {
 	reader, err := s.mayDefine(ctx, a, org)
 	if err != nil {

@@ -71,7 +71,7 @@ func (s *Service) fillReadings(ctx context.Context, x *alert.Readings, org auth.
 	}
 	const moment = 2 * time.Second
 	if quoted := cmp.Or(x.Clearing, x.Then); display.Formula != nil && quoted != "" && (clearing != nil || s.now().Sub(raised.Raised) < moment) {
-		if err := rule.awaitStored(ctx, channel, display, quoted); err != nil { // or the inputs would be those before it
+		if err := rule.awaitStored(ctx, channel, display, quoted); err != nil { // otherwise the inputs would be from before the event
 			return err
 		}
 	}
@@ -86,7 +86,7 @@ func (s *Service) fillReadings(ctx context.Context, x *alert.Readings, org auth.
 	return s.fillInputs(ctx, x, reader, channel.Name)
 }
 
-// awaitStored gives the history a moment to store the event that a notice quotes, since that is judged first.
+// awaitStored waits briefly until the history has stored the event that a notice quotes. Events are judged before they are stored.
 func (r *Rule) awaitStored(ctx context.Context, channel history.Channel, display history.Display, quoted string) error {
 	const attempts, pause = 5, 100 * time.Millisecond
 	for range attempts {

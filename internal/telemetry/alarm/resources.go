@@ -75,7 +75,7 @@ func ruleRequest(rule resource.Object) resource.Object {
 	return request
 }
 
-// refuseWithheld keeps the placeholder out of a configuration file, from where it would replace the real condition.
+// refuseWithheld keeps the placeholder out of a configuration file. Applying the file would replace the real condition with it.
 func refuseWithheld(_ context.Context, _ resource.API, rule resource.Object) (resource.Object, error) {
 	if slices.Contains([]string{rule.Text("equals"), rule.Text("where"), rule.Text("group")}, withheld) {
 		return nil, errs.E(errs.Denied, "some conditions are shown only to those who may read all devices and their readings")

@@ -11,8 +11,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Routing decides who is told of an alarm. It compares what each contact is due with what it has got, and queues the
-// difference, so it can be repeated at any time. Its whole state is in the alarm's row, and commits with the messages:
+// Routing decides who is notified of an alarm. It compares the messages that are due to each contact with those already queued, and
+// queues the difference, so it can be repeated at any time. Its whole state is in the alarm's row, and commits with the messages:
 //
 //   - told has the rounds that each contact has got. Round 1 is its first message, and later ones are reminders.
 //     A contact with a new address or URL has got none.
@@ -114,7 +114,7 @@ func (x *router) route(ctx context.Context, a *Alarm, n alert.AlarmNotice) error
 	return nil
 }
 
-// later has the alarm routed again at some time, or sooner.
+// later schedules the alarm to be routed again no later than at the given time.
 func (x *router) later(a *Alarm, at time.Time) {
 	if a.routeAt.IsZero() || at.Before(a.routeAt) {
 		a.routeAt = at
@@ -166,7 +166,7 @@ func (x *router) tell(ctx context.Context, p plan, a *Alarm, n alert.AlarmNotice
 	return nil
 }
 
-// roundsGot returns how many of its rounds a contact has got at its present destination, or is not to get.
+// roundsGot returns how many rounds a contact has got at its present destination, including rounds that it is meant to skip.
 func (x *router) roundsGot(p plan, a *Alarm) int {
 	// The programs behind webhooks do not expect the alarms from before they were set up.
 	if !p.named && (a.told.has(toldOld) || p.Legacy() && a.Raised.Before(p.Created)) {
@@ -179,10 +179,10 @@ func (x *router) roundsGot(p plan, a *Alarm) int {
 	return got
 }
 
-// tellsSingly reports whether a contact that has lately got some messages of the rule gets one more for this alarm.
+// tellsSingly reports whether this alarm gets a message of its own, given how many of the rule's messages the contact has had lately.
 func (x *router) tellsSingly(p plan, a *Alarm, lately int, late bool) bool {
 	switch {
-	case a.grouped: // what is a storm to the organisation may be one freezer to a customer
+	case a.grouped: // a storm for the organisation may be a single freezer for a customer
 		return p.Scoped() && lately == 0 && x.bundles[p.ID] == nil
 	case p.Scoped():
 		return lately < customerBurst
@@ -190,7 +190,7 @@ func (x *router) tellsSingly(p plan, a *Alarm, lately int, late bool) bool {
 	return !late || lately < stormAbove
 }
 
-// A burst counts the single messages of one rule to one contact within groupInterval. A restart forgets it, which costs a few more.
+// A burst counts the single messages of one rule to one contact within groupInterval. A restart resets it, which allows a few more messages.
 type burst struct {
 	since    time.Time
 	messages int

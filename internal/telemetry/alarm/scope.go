@@ -63,7 +63,7 @@ func (r *Rule) membersAmong(ctx context.Context, tx *store.Tx, org auth.OrgID, s
 }
 
 // members returns the devices of a rule's group and Where. A group that does not exist has none.
-// Nor has one that is being filled, and then complete is false.
+// A group that is still being filled has none either, and then complete is false.
 func (s *Service) members(ctx context.Context, org auth.OrgID, r *Rule) (_ *devices.Matcher, complete bool, err error) {
 	if !r.hasMembers() {
 		return &devices.Matcher{}, true, nil
@@ -75,7 +75,7 @@ func (s *Service) members(ctx context.Context, org auth.OrgID, r *Rule) (_ *devi
 	return &m, true, err
 }
 
-// followMembers follows devices into and out of a rule.
+// followMembers updates a rule for the devices that have joined or left it.
 func (s *Service) followMembers(ctx context.Context, b *board, r *running) error {
 	if !r.hasMembers() {
 		return nil
@@ -162,7 +162,7 @@ func (s *Service) Deleting(ctx context.Context, org auth.OrgID, name tsdb.Name, 
 				return err
 			}
 		}
-		// The history goes last. After a crash before it, the alarms are raised again, and are true.
+		// The history is deleted last. After a crash before that, the alarms are raised again, and they are correct.
 		return remove()
 	})
 }

@@ -24,7 +24,7 @@ var muteSections = []resource.Section{{
 	Normalise: func(mute resource.Object) { mute.Set("until", mute.Time("until").UTC().Truncate(time.Second)) },
 }}
 
-// isUnlimitedMute leaves out the mutes of accounts that are limited to groups. Made again by somebody else, they would cover other devices.
+// isUnlimitedMute leaves out the mutes of accounts that are limited to groups. If somebody else recreated them, they would cover other devices.
 func isUnlimitedMute(mute resource.Object) bool { return !mute.Has("within") }
 
 func muteEnded(mute resource.Object) bool { return !mute.Time("until").After(time.Now()) }

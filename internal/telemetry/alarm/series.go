@@ -7,7 +7,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// A grouping is the space to group the readings of a batch by their names.
+// A grouping is scratch space for grouping the readings of a batch by name.
 type grouping struct {
 	last   map[tsdb.Name]int // the index in links of each name's last reading
 	links  []link
@@ -45,7 +45,7 @@ func events(series []tsdb.Reading) iter.Seq[[]tsdb.Reading] {
 	}
 }
 
-// seriesOf is watched for any rules by channel.
+// seriesOf is the generic form of watched, for any map of rules by channel.
 func seriesOf[R any](readings []tsdb.Reading, rules map[string][]R) iter.Seq[[]tsdb.Reading] {
 	return func(yield func([]tsdb.Reading) bool) {
 		if len(rules) == 0 {

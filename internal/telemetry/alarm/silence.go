@@ -49,7 +49,7 @@ func (l *loader) expectsImported(ctx context.Context, source string) (bool, erro
 	return facts[source] != nil, err
 }
 
-// skipDisabled removes the alarms for the silence of disabled devices from a batch. Their silence counts from now again.
+// skipDisabled removes the silence alarms of disabled devices from a batch, and restarts their silence timers.
 func (s *Service) skipDisabled(ctx context.Context, tx *store.Tx, org auth.OrgID, batch []change) ([]change, error) {
 	r := batch[0].rule
 	if r.Silent == 0 {

@@ -15,7 +15,7 @@ import (
 // maxUnmerged bounds the changes that wait to be merged into a standingCache's set.
 const maxUnmerged = 20_000
 
-// A standingCache has the result of Standing. It is read once, and then follows the commits.
+// A standingCache caches the result of Standing. It is read once, and then updated with each commit.
 type standingCache struct {
 	loading sync.Mutex // held while it is read
 

@@ -124,7 +124,7 @@ type storm struct {
 	firing   bool
 }
 
-// notifyStorms updates the storms' alerts when that is due. A storm's end is noted at once, but never before its start.
+// notifyStorms updates the alerts of storms when an update is due. A storm's end is reported at once, but never before its start.
 func (s *Service) notifyStorms(ctx context.Context, b *board) error {
 	if !b.storming {
 		return nil

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// cheapTally is how many standing alarms a rule may have for them to be counted for each message.
+	// cheapTally is the largest number of standing alarms of a rule that are counted again for each message.
 	cheapTally = 5000
 	// maxRanked is how many of a bundle's standing alarms are compared to find the worst.
 	maxRanked = 200

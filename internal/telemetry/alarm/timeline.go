@@ -12,17 +12,17 @@ const (
 	// clockSlack is how far a reading's time may be from its arrival and still count as
 	// "now". It has room for times in whole seconds and for the network.
 	clockSlack = 2000
-	// maxCorrectionSlack is the most that it may be for a clock that has just been corrected.
+	// maxCorrectionSlack is the largest slack that is allowed for a clock that has just been corrected.
 	maxCorrectionSlack = 30_000
 	// paceSpan is how long a clock must be seen to keep pace with the server's.
 	paceSpan = 2000
-	// backlogAge is from which age on a reading is taken to have waited for a link.
+	// backlogAge is the age from which a reading is assumed to have waited for a connection.
 	backlogAge = 10_000
-	// batchSpan is the same within an event that reaches the present, as devices send that collect their readings for a while.
+	// batchSpan replaces backlogAge within an event that reaches the present. Devices that collect readings for a while send such events.
 	batchSpan = 300_000
 	// pauseUnit lets a byte hold any pause up to batchSpan.
 	pauseUnit = 2000
-	// maxHeld bounds the readings that wait for that.
+	// maxHeld limits the readings in timeline.held.
 	maxHeld = 256
 )
 
@@ -54,17 +54,17 @@ type step struct {
 	previous int64 // when the reading before arrived
 }
 
-// A timeline tells the current readings of one channel from those that are uploaded late.
+// A timeline separates the current readings of one channel from those that are uploaded late.
 //
-// A reading is current if it is not older than the last current one. An older one is current
-// too if the device's clock was set back. That is certain at once if the clock was ahead and
-// is right now. Otherwise it shows when older readings keep pace, with no newer one between.
+// A reading is current if it is not older than the last current one. An older one is current too if the
+// device's clock was set back. That is certain at once if the clock was ahead and is now correct.
+// Otherwise it becomes clear when older readings keep pace, with no newer one between them.
 type timeline struct {
 	time, arrived int64 // of the last current reading; 0: none
 	untimed       bool  // it had no time of its own
 	pace          pace
-	pause         uint8 // the last time of a second or more between arrivals, in pauseUnit
-	resumed       bool  // the present event has ended a much longer one
+	pause         uint8 // the last pause of a second or more between arrivals, in pauseUnit
+	resumed       bool  // the present event has ended a much longer pause
 
 	held     []tsdb.Reading // older readings that have kept pace so far
 	heldPace pace
@@ -122,8 +122,8 @@ func (t *timeline) isCurrent(x tsdb.Reading) bool {
 	if x.Time >= t.time || x.Arrival {
 		return true
 	}
-	// The last reading was taken by the time it arrived, whatever its clock said.
-	// The further it was off, the less exactly right the clock must be now.
+	// The last reading was taken no later than it arrived, whatever its clock said.
+	// The larger the clock's error was, the more slack the clock gets now.
 	var slack int64
 	switch ahead := t.time - t.arrived; {
 	case t.untimed:

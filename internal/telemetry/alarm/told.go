@@ -14,7 +14,7 @@ import (
 //	#BUNDLE/ROUND/FIRST/TO   the alarm counts in the bundle's messages, from the one with the number FIRST on
 //	old                      it is from before format 18, and went to everybody
 //
-// TO is the contact's destination at that time. Package alert sees to it that what is queued arrives there. Entries of earlier releases lack it.
+// TO is the contact's destination at that time. Package alert ensures that queued messages go there. Entries of earlier releases lack it.
 type toldList map[string]mark
 
 type mark struct {

@@ -48,7 +48,7 @@ func (s *Service) AnyFiring(ctx context.Context, org auth.OrgID, reach devices.R
 	return store.Value[bool](ctx, s.DB, `SELECT EXISTS (`+query+`)`, args...)
 }
 
-// RuleSelector returns the devices that a rule watches, if a may know that it exists. It may name some outside of a's reach.
+// RuleSelector returns the devices that a rule watches, if the actor may know that the rule exists. Some may be outside the actor's reach.
 func (s *Service) RuleSelector(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (selector.Selector, error) {
 	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.AlertRead, rbac.SomeDevices)
 	if err != nil {

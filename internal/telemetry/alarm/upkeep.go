@@ -24,7 +24,7 @@ type schedule struct {
 
 func (c *schedule) due(now time.Time) bool { return now.Sub(c.last).Abs() >= c.pause }
 
-// run runs job if it is due. The next run waits for every, or for factor times what this one took beyond a second.
+// run runs job if it is due. The next run waits for every, or for factor times this run's duration beyond its first second.
 func (c *schedule) run(now time.Time, every time.Duration, factor int64, job func() error) error {
 	if !c.due(now) {
 		return nil

@@ -33,8 +33,8 @@ func (s *Service) withWarning(ctx context.Context, a iam.Actor, reader *history.
 	return all[0]
 }
 
-// warn sets the Warning of each rule that cannot raise an alarm as things are. Rules are of
-// use without it, so an error is only logged.
+// warn sets the Warning of each rule that currently cannot raise an alarm. Rules are useful
+// without a warning, so an error is only logged.
 func (s *Service) warn(ctx context.Context, reader *history.Reader, rules []Rule) {
 	var err error
 	for i, r := range rules {
@@ -191,7 +191,7 @@ func mismatch(ctx context.Context, r Rule, channels []history.Channel) (string, 
 	return fmt.Sprintf("the channel %s holds text, which a limit or a rate ignores; to match a text, use equals", reading.QuoteChannel(r.Channel)), nil
 }
 
-// missingScope says so if the rule's type or group does not exist.
+// missingScope returns a warning if the rule's type or group does not exist.
 func (s *Service) missingScope(ctx context.Context, org auth.OrgID, r Rule) (string, error) {
 	exists, noun, name := records.TypeExists, "type", r.Type
 	if r.Group != "" {

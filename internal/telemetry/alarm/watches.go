@@ -88,7 +88,7 @@ func (t *watchTable) put(r *Rule, source string, w *watch) {
 	shard.earliest = min(shard.earliest, p.waitingSince(r))
 }
 
-// pack reports whether p holds all that matters of w. The last reading matters only while a violation is pending.
+// pack stores w in p, and reports whether p holds all relevant state. The last reading matters only while a violation is pending.
 func (p *packedWatch) pack(w *watch) (complete bool) {
 	t := &w.timeline
 	*p = packedWatch{

@@ -81,8 +81,8 @@ func (v *View) panelsForChannels(ctx context.Context, wholeType bool) ([]Panel, 
 	return slices.Concat(values, plots, others), nil
 }
 
-// Portable returns the view's definition for a copy or a file. One that was made from a device's
-// channels then holds for every device of the type.
+// Portable returns the view's definition for a copy or a file. A definition that was generated from one
+// device's channels is made valid for every device of the type.
 func (v *View) Portable(ctx context.Context) (d Definition, err error) {
 	if v.Version > 0 {
 		return v.Definition, nil

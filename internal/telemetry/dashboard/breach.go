@@ -21,7 +21,7 @@ func (p Panel) worst(v, lowest, highest float64) float64 {
 	return v
 }
 
-// showBreaches replaces each point of a device's line that hides a breach of a threshold by the reading that breached it.
+// showBreaches finds the points of a device's line that hide a threshold breach, and replaces each by the breaching reading.
 func (c *Content) showBreaches(line *Line) {
 	if line.OtherUnit {
 		return
@@ -35,8 +35,8 @@ func (c *Content) showBreaches(line *Line) {
 	}
 }
 
-// bounds returns a sum or an average of devices in a step, and between which values it has stayed. Those may be
-// too far apart: aggregates do not say whether the devices had their extremes at the same time.
+// bounds returns the sum or average of the devices in a step, and its lower and upper bounds. The bounds may be
+// too wide: aggregates do not say whether the devices had their extremes at the same time.
 func (t *total) bounds(how string) (value, lowest, highest float64) {
 	share := 1.0
 	if how == Mean {
@@ -45,8 +45,8 @@ func (t *total) bounds(how string) (value, lowest, highest float64) {
 	return tidy(t.sum / share), tidy(t.sumOfLowest / share), tidy(t.sumOfHighest / share)
 }
 
-// showCombinedBreaches is showBreaches for a sum or an average. It reads the time in which that may
-// have breached a threshold again in shorter steps, and notes if even those cannot tell.
+// showCombinedBreaches is showBreaches for a sum or an average. Where the line may have breached a threshold,
+// it reads that time again in shorter steps, and adds a note if even those are inconclusive.
 func (l *loader) showCombinedBreaches(ctx context.Context, c *Content, line *Line, past *combinedSeries) error {
 	if c.Kind != KindSeries || line.OtherUnit || line.combine != Sum && line.combine != Mean {
 		return nil

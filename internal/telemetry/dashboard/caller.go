@@ -23,7 +23,7 @@ type caller struct {
 	group  string // of a link: it sees only the devices in this group
 	where  string // of a report: it sees only the devices that meet this condition
 
-	// Sharing takes the permission to change device types. noSharing says why the caller lacks it.
+	// Sharing needs the permission to change device types. noSharing says why the caller lacks it.
 	sharing   devices.Reach
 	noSharing error
 
@@ -49,7 +49,7 @@ func (s *Service) caller(ctx context.Context, a iam.Actor, org auth.OrgID) (*cal
 	return c, nil
 }
 
-// person returns whose private dashboards the caller sees, or "".
+// person returns the person whose private dashboards the caller sees, or "".
 func (c *caller) person() string {
 	if !c.actor.Self() {
 		return ""
@@ -132,9 +132,9 @@ func (c *caller) selectSources(ctx context.Context, s PanelSource, limit int) ([
 	return found, nil
 }
 
-// ownPanels returns the panels without the sources that name nothing within a limited caller's
-// reach, and without the panels that have no other: their names and titles are about other
-// people's devices. whole reports that nothing was left out.
+// ownPanels removes the sources that name nothing within a limited caller's reach, and then the
+// panels that have no source left: their names and titles are about other people's devices.
+// whole reports that nothing was removed.
 func (c *caller) ownPanels(ctx context.Context, panels []Panel) (own []Panel, whole bool, err error) {
 	if !c.limited() {
 		return panels, true, nil

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// partlyEstimated is said of averages by time that are not all made from single readings.
+// partlyEstimated is the caption for time-weighted averages that are not all computed from single readings.
 const partlyEstimated = "partly estimated from stored aggregates"
 
 // Caption says what the points of a plot are, as in "averages of 6 hours".

@@ -73,7 +73,7 @@ func (s *summary) add(l *tsdb.Latest) {
 	s.top, s.bottom = s.rank(s.top, l, -1), s.rank(s.bottom, l, 1)
 }
 
-// rank adds a reading to the candidates for the first places, unless it is behind the last of those at their last sorting.
+// rank adds a reading to the candidates for the top places, unless it ranks below the last candidate kept by the latest sort.
 func (s *summary) rank(candidates []tsdb.Latest, l *tsdb.Latest, sign int) []tsdb.Latest {
 	if len(candidates) == 2*maxRanked {
 		candidates = best(candidates, sign)

@@ -21,7 +21,7 @@ type combinedSeries struct {
 	earlierUnits unitNotes
 }
 
-// weighedInFleet is about how many readings of all devices of a line are read for their averages by time.
+// weighedInFleet is roughly how many readings are read, over all devices of a line, for their time-weighted averages.
 const weighedInFleet = 2_000_000
 
 // A pastKey tells apart the series of one fleet.
@@ -52,7 +52,7 @@ func (l *loader) fillCombinedPast(ctx context.Context, c *Content, line *Line) e
 	return l.showCombinedBreaches(ctx, c, line, past)
 }
 
-// combinedPast reads the period for all devices of a line, or notes why it returns nil. Panels share the result.
+// combinedPast reads the period for all devices of a line. If it returns nil, it adds a note that says why. Panels share the result.
 func (l *loader) combinedPast(ctx context.Context, c *Content, line *Line) (*combinedSeries, error) {
 	f, steps := line.combined, line.Steps
 	r := tsdb.Range{Channel: f.channel, From: steps.from(), To: steps.to(), Grid: line.choosePoints(c.Panel, f.onChange)}
@@ -91,8 +91,8 @@ func (l *loader) combinedPast(ctx context.Context, c *Content, line *Line) (*com
 	return s, nil
 }
 
-// scanFleet reads a range for all devices of a line. Averages by time depend on how often
-// a type says that it reports, so those take one scan for each such statement.
+// scanFleet reads a range for all devices of a line. Time-weighted averages depend on the reporting interval
+// that a type states, so they need one scan for each different interval.
 func (l *loader) scanFleet(ctx context.Context, line *Line, r tsdb.Range, fn func(tsdb.Name, []tsdb.Point) error) error {
 	f := line.combined
 	if !line.weighted || len(f.silences) == 0 {
@@ -133,7 +133,7 @@ func (s *combinedSeries) add(step int, p *tsdb.Point, reported bool) {
 	x.sum, x.all, x.widest, x.partial = x.sum+p.Mean()*s.share, x.all+s.share, max(x.widest, s.share), x.partial || s.share < 1
 }
 
-// stepShares weighs the devices' averages by the shares of a step in which they have reported, such as up to a hand-over.
+// stepShares weights the devices' averages by the share of a step in which each has reported, for example up to a hand-over.
 type stepShares struct {
 	sum, all, widest float64
 	partial          bool
@@ -152,8 +152,8 @@ func (x stepShares) correct(p tsdb.Point, how string) tsdb.Point {
 	return p
 }
 
-// result returns the points, and the fewest devices that one of them has. After a device has gone silent, the line
-// goes on only with a new reading: an outage of all is a gap, and not a sum that falls device by device.
+// result returns the points, and the smallest number of devices in any point. After a device has gone silent, the line continues
+// only with a new reading. So an outage of all devices shows as a gap, and not as a sum that falls device by device.
 func (s *combinedSeries) result(how string) (points []tsdb.Point, fewest int) {
 	fewest = math.MaxInt
 	previous := s.totals[0].count

@@ -16,21 +16,21 @@ import (
 // usualStacks is how many devices of a source have a stack of their own.
 const usualStacks = 10
 
-// Consumption is what counters have counted in each step of a period.
+// Consumption holds the amounts that counters have counted in each step of a period.
 type Consumption struct {
 	Steps
 	Zone      *time.Location
 	Display   history.Display
 	Stacks    []Stack
 	Sum       Stack  // of the stacks
-	Estimated []bool // by step: more than a hundredth of it is a share of a longer time without readings
-	Doubtful  []bool // by step: a meter's readings leave open what it has counted
+	Estimated []bool // by step: more than 1% of it is apportioned from a longer time without readings
+	Doubtful  []bool // by step: a meter's readings do not determine its amount
 
 	Jump *MeterExchange // the latest doubtful jump, as the exchange that would explain it; or nil
 
 	Previous *Comparison // if the panel asks for it, and that period has readings
 
-	meters []float64    // by step: how many its readings cover, with fractions for those that cover a part
+	meters []float64    // by step: how many meters have readings that cover it, with fractions for partial coverage
 	totals []meterTotal // of every device, if the loader is a report's
 	dials  []meterDial  // of the first MaxDevices meters by name, for a download
 
@@ -39,7 +39,7 @@ type Consumption struct {
 	mixesUnits bool // some amounts are from before a change of unit
 }
 
-// A meterTotal is what one device has counted in a period.
+// A meterTotal is the amount that one device has counted in a period.
 type meterTotal struct {
 	source, name, label string
 	total               float64
@@ -197,7 +197,7 @@ func (c *Consumption) StepWords(step int) string {
 	return periodWords(c.time(c.Edges[step]), c.time(c.Edges[step+1]))
 }
 
-// periodWords names a period as briefly as is exact, as in "March 2026" or "3 Mar 14:00 to 15:00".
+// periodWords names a period in the shortest exact form, as in "March 2026" or "3 Mar 14:00 to 15:00".
 func periodWords(from, to time.Time) string {
 	last := to.Add(-time.Millisecond)
 	day := "2 Jan"

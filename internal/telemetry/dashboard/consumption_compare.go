@@ -15,15 +15,15 @@ type Comparison struct {
 	Total   float64
 	Amounts []float64 // by the steps of the later period; NaN where it has no such step, or nothing is known
 
-	// Change is by which share the later period is higher; NaN if that cannot be said. A period that is not
-	// over is compared by its finished steps.
+	// Change is the fraction by which the later period is higher, or NaN if that is unknown. For a period that
+	// is not over, only its finished steps are compared.
 	Change  float64
 	Ongoing bool
 
-	Doubtful bool // so is one of its bars
+	Doubtful bool // one of its bars is doubtful
 }
 
-// doubt returns what to add to the total if it is doubtful.
+// doubt returns the text to add to the total if it is doubtful.
 func (x *Comparison) doubt() string {
 	if x.Doubtful {
 		return " (parts are doubtful)"
@@ -78,8 +78,8 @@ func (l *loader) fillComparison(ctx context.Context, c *Content, sources []meter
 	return nil
 }
 
-// earlierSteps divides the period before c. If that has cut steps, each of its bars gets one that lies a period earlier,
-// because the calendar would cut the two periods differently.
+// earlierSteps divides the period before c. If c has partial steps, each of its bars is paired with a step exactly one period
+// earlier, because the calendar would divide the two periods differently.
 func (c *Consumption) earlierSteps(shift func(time.Time, int) time.Time) (Steps, error) {
 	start := c.time(c.from())
 	earlier := Period{From: shift(start, -1), To: start}
@@ -107,7 +107,7 @@ func (c *Consumption) finishedSteps(now int64) int {
 	return c.count()
 }
 
-// compare compares only what readings cover alike: a meter that has not reported is no saving.
+// compare compares only the steps that readings cover equally in both periods: a meter that has not reported is not a saving.
 func (c *Consumption) compare(earlier *Consumption, shift func(time.Time, int) time.Time, now int64) *Comparison {
 	beside, meters := newStack(c.count()), make([]float64, c.count())
 	for i, amount := range earlier.Sum.Amounts {

@@ -17,17 +17,17 @@ const (
 	interpolatedTitle = "Interpolated"
 )
 
-// maxDialReadings is up to how many meters times bars a file has readings for each bar, and not only for the whole period.
+// maxDialReadings is the largest product of meters and bars for which a file has readings per bar, and not only for the whole period.
 const maxDialReadings = 20_000
 
-// A dialReading is what a meter showed at the start or the end of a bar, in the panel's unit.
+// A dialReading is the value that a meter showed at the start or the end of a bar, in the panel's unit.
 type dialReading struct {
 	value        float64
 	known        bool
 	interpolated bool // between the readings before and after that time
 }
 
-// A meterDial has what one meter showed at the edges of the bars, as a bill prints it.
+// A meterDial holds the values that one meter showed at the edges of the bars, as a bill prints them.
 type meterDial struct {
 	source, channel string
 	name, label     string        // the label is empty if the panel has one channel
@@ -69,8 +69,8 @@ func (m *measurement) readDial(factor float64, onChange bool) {
 	}
 }
 
-// readingAt returns what the meter showed at a time. That is not known outside its readings, nor
-// between two where it has fallen, jumped without counting or been exchanged.
+// readingAt returns the meter's value at a time. The value is unknown outside the meter's readings, and
+// between two readings where the meter fell, jumped without counting or was exchanged.
 func (c *counter) readingAt(at int64, onChange bool) dialReading {
 	i, isSample := slices.BinarySearchFunc(c.samples, at, compareTime)
 	if isSample || onChange && i > 0 {
@@ -119,7 +119,7 @@ func (m *measurement) addDial(source meterSource, name tsdb.Name, oneChannel boo
 	m.dials = m.dials[:min(len(m.dials), MaxDevices)]
 }
 
-// finishDials names the meters apart, and keeps only the ends of the period if there are too many readings.
+// finishDials gives the meters distinct names, and keeps only the ends of the period if there are too many readings.
 func (c *Consumption) finishDials() {
 	tellTypesApart(c.dials, func(d *meterDial) (*string, string) { return &d.name, d.source })
 	if len(c.dials)*c.count() <= maxDialReadings {

@@ -11,13 +11,13 @@ import (
 // A counter judges readings, and finds a fall harmless if it costs about one of them. But a meter that is read monthly
 // has one reading for each bar. So falls are judged again here, against the bars that they reach into:
 //
-//   - Jitter is doubtful if it is deeper than a twentieth of what the meter has counted in the bar. An emptied bar always is.
-//   - Jitter or a reset is doubtful if it leaves open what was counted in over a tenth of the bar's time. That does not
-//     hold for the resets of a counter that starts again as a habit, such as each midnight.
+//   - Jitter is doubtful if it is deeper than a twentieth of the meter's amount in the bar. An emptied bar is always doubtful.
+//   - Jitter or a reset is doubtful if it leaves the amount unknown for over a tenth of the bar's time. That does not
+//     apply to a counter that is reset regularly, such as each midnight.
 const (
 	harmlessDepth = 0.05
 	harmlessTime  = 0.1
-	// habitualResets is how many resets make a habit, if the meter is read more often than daily.
+	// habitualResets is how many resets count as regular, if the meter is read more often than daily.
 	habitualResets = 3
 )
 
@@ -70,10 +70,10 @@ func (m *measurement) judgeFalls(factor float64) {
 	}
 }
 
-// judgeJitter takes the findings from one fall up to the rise that makes up for it.
+// judgeJitter judges the findings from one fall up to the rise that makes up for it.
 func (m *measurement) judgeJitter(fall []finding, factor float64) {
 	first := &fall[0]
-	if first.suspect != 0 { // the time before the fall may have got what it takes away
+	if first.suspect != 0 { // the amount that the fall takes away may have been counted in the time before it
 		before := finding{from: first.suspect, to: first.from, depth: first.depth}
 		if m.mattersToABar([]finding{before}, factor) {
 			first.from = first.suspect

@@ -14,12 +14,12 @@ import (
 const (
 	// namedInNotes is how many devices a note on a page names.
 	namedInNotes = 3
-	// Up to fewMeters of a source, with up to detailReadings in all, are always read in detail.
+	// A source with up to fewMeters meters, and up to detailReadings readings in all, is always read in detail.
 	fewMeters      = 20
 	detailReadings = 500_000
 	// readingsAfter is how many readings after the period help to tell whether a meter is steady.
 	readingsAfter = 8
-	// minuteToLoad is by how many milliseconds a period that was asked for up to now may have ended when it is read.
+	// minuteToLoad is how many milliseconds before it is read a period may end and still count as ending now.
 	minuteToLoad = 60_000
 )
 
@@ -30,7 +30,7 @@ type measurement struct {
 	counter counter
 	device  Stack      // the one that is being read
 	share   meterShare // of that device
-	shared  []float64  // by step: what is a share of a longer time without readings
+	shared  []float64  // by step: the amount that is apportioned from a longer time without readings
 
 	findings []finding     // about the device
 	dial     []dialReading // what it showed at each edge; nil unless that is for a download
@@ -65,7 +65,7 @@ func (t *deviceTally) add(source string, at int64) {
 	t.first = slices.Insert(t.first, i, deviceEvent{source, at})[:min(t.count, MaxDevices)]
 }
 
-// measure reads the sources, or notes why it returns nil: a total that lacks one of them would be wrong.
+// measure reads the sources. If it cannot read one, it returns nil and adds a note, because the total would be wrong.
 func (l *loader) measure(ctx context.Context, c *Content, sources []meterSource, steps Steps) (*measurement, error) {
 	n := steps.count()
 	m := newMeasurement(steps, l.period.zone())
@@ -175,8 +175,8 @@ func (m *measurement) read(ctx context.Context, source meterSource, fn func(tsdb
 	return nil
 }
 
-// tolerance returns the argument of isSteady for a meter with a number of readings in the period, or 0 to read it in
-// detail in any case. Only that finds a small jump within a bar, so it is done as far as the whole source can afford it.
+// tolerance returns the argument of isSteady for a meter with this many readings in the period, or 0 to always read it in detail.
+// Only a detailed read finds a small jump within a bar, so it is used whenever that is affordable for the whole source.
 func (s meterSource) tolerance(readings int64) float64 {
 	all := int64(s.devices) * readings
 	switch {
@@ -185,11 +185,11 @@ func (s meterSource) tolerance(readings int64) float64 {
 	case !s.isLarge && all <= 10*detailReadings:
 		return 1.5
 	}
-	return max(jumpFactor, float64(s.devices)/100) // among like meters, about a hundredth of a busy bar of their total
+	return max(jumpFactor, float64(s.devices)/100) // among similar meters, about a hundredth of a busy bar of their total
 }
 
-// detail reads a counter with a number of readings in the period. The time around that is read
-// too, so that a day is judged the same whether it is shown alone or in its month.
+// detail reads a counter that has the given number of readings in the period. It also reads the time around
+// the period, so that a day is judged the same whether it is shown alone or in its month.
 func (m *measurement) detail(ctx context.Context, channel history.Channel, readings int64) (all []tsdb.Point, step int64, err error) {
 	margin, minute := 2*oneDay.Milliseconds(), time.Minute.Milliseconds()
 	step = 1
@@ -264,7 +264,7 @@ func (m *measurement) finishDevice(source meterSource, name tsdb.Name, silence i
 	m.noteFindings(name)
 }
 
-// isCovered reports whether a device's readings reach over the period, apart from the report that is due next.
+// isCovered reports whether a device's readings cover the period, apart from the report that is due next.
 func (m *measurement) isCovered(first, last, silence int64) bool {
 	if first > m.from()+min(silence/missedReports, m.Length.Milliseconds()/10) {
 		return false

@@ -51,7 +51,7 @@ func (s *stacker) add(source string, device Stack) {
 	s.inRest++
 }
 
-// result returns the named stacks. Unless the panel has one channel, the names tell that too.
+// result returns the named stacks. Unless the panel has one channel, the names include the channel.
 func (s *stacker) result(oneChannel bool) []Stack {
 	all, source := s.largest, s.source
 	if source.Combine != Top && s.inRest == 0 { // so that a device keeps its colour

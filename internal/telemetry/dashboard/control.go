@@ -152,7 +152,7 @@ func (p Panel) Digest() string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// Panel returns the view's panel with a digest, so that nobody acts through another one than they have seen.
+// Panel returns the view's panel with a digest. The digest ensures that a user acts only through the panel that they saw.
 func (v *View) Panel(digest string) (Panel, error) {
 	for _, p := range v.Definition.Panels {
 		if p.Digest() == digest {
@@ -177,7 +177,7 @@ func (p Panel) valueAt(position string) (string, error) {
 	return strconv.FormatFloat(n, 'f', -1, 64), nil
 }
 
-// Operate moves the control with a digest to a position, for one of its devices. It has the viewer's own rights.
+// Operate sets the control with the given digest to a position, for one of its devices. It runs with the viewer's own rights.
 func (v *View) Operate(ctx context.Context, digest, device, position string) error {
 	p, err := v.Panel(digest)
 	if err != nil {

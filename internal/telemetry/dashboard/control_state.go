@@ -21,14 +21,14 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// recentCommands is among how many commands of a device a control looks for its last one.
+// recentCommands is how many of a device's commands are searched for a control's last command.
 const recentCommands = 20
 
 // A ControlState is what a control shows of one device. Positions are On, Off or a number, and "" if they are unknown.
 type ControlState struct {
 	Allowed bool   // the viewer may use it
-	Actual  string // the position by what the device has said
-	Wanted  string // the position that it has yet to follow
+	Actual  string // the position that the device has reported
+	Wanted  string // the requested position, which the device has not reached yet
 	Status  string
 	Level   string    // of the status
 	Since   time.Time // of a command

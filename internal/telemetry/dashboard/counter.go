@@ -7,7 +7,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// maxStoredResets bounds the falls that are made up for one aggregate.
+// maxStoredResets limits the falls that are reconstructed for one aggregate.
 const maxStoredResets = 1000
 
 // A sample is a counter's value at a time, in Unix milliseconds.
@@ -33,7 +33,7 @@ func hasClimbed(p *tsdb.Point) bool {
 	return p.Min+margin < others && others < p.Max-margin
 }
 
-// A counter turns the readings of one device into what it has counted between them, by the model in counter_faults.go.
+// A counter turns the readings of one device into the amounts between them, using the model in counter_faults.go.
 type counter struct {
 	allResets bool // as in Panel
 	steady    bool // the samples need no judging; see isSteady

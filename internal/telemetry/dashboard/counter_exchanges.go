@@ -24,8 +24,8 @@ func (c *counter) applyExchanges(exchanges []MeterExchange) {
 	}
 }
 
-// addStated makes samples of an exchange's two readings, if they fit between two that are days apart. So what each meter has counted
-// stays on its side of the date. It returns how many it has put before the new meter's first sample.
+// addStated adds an exchange's two readings as samples, if they fit between two samples that are days apart. This keeps each
+// meter's amount on its own side of the date. It returns how many samples it put before the new meter's first sample.
 func (c *counter) addStated(x MeterExchange, first int) int {
 	at, before, after := x.Time.UnixMilli(), c.samples[first-1], c.samples[first]
 	isBetween := before.at < at-1 && at < after.at && after.at-before.at > 2*oneDay.Milliseconds()
@@ -37,8 +37,8 @@ func (c *counter) addStated(x MeterExchange, first int) int {
 	return 1
 }
 
-// firstAfter returns the first sample of the new meter. People rarely know the minute, so that is the
-// one within a day whose change fits the stated readings best. If none fits, the stated time decides.
+// firstAfter returns the first sample of the new meter. People rarely know the exact minute, so it picks the sample
+// within a day whose change best fits the stated readings. If none fits, the stated time decides.
 func (c *counter) firstAfter(x MeterExchange) int {
 	first, _ := slices.BinarySearchFunc(c.samples, x.Time.UnixMilli(), compareTime)
 	from, _ := slices.BinarySearchFunc(c.samples, x.Time.Add(-oneDay).UnixMilli(), compareTime)

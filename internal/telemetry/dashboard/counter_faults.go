@@ -28,9 +28,9 @@ import (
 // panel's notes are made of findings alone, so a note cannot contradict its number.
 
 const (
-	// fewReadings is for how many readings in a row a meter may be wrong before the spread of its count is doubtful.
+	// fewReadings is how many consecutive readings may be wrong before the distribution of the meter's count over time is doubtful.
 	fewReadings = 3
-	// maxJumps bounds the jumps of one way out and back.
+	// maxJumps limits the jumps in one excursion away from the count and back.
 	maxJumps = 64
 )
 
@@ -75,7 +75,7 @@ type finding struct {
 	suspect int64   // of jitter: from when on it may have been too high before that, or 0
 }
 
-// An amountFunc takes what was counted between two times.
+// An amountFunc receives the amount that was counted between two times.
 type amountFunc func(from, to int64, amount float64)
 
 // each calls fn with what was counted from each sample to the next, and records the findings.
@@ -85,7 +85,7 @@ func (c *counter) each(fn amountFunc) {
 		return
 	}
 	c.rate.learn(c.samples, c.climbed)
-	// Short excursions go first, or the way back from one could pass for the way out of another.
+	// Short excursions go first. Otherwise the end of one could be mistaken for the start of another.
 	for longest := 1; longest < 4*len(c.samples) && hasFall(c.samples); longest *= 4 {
 		c.cancelExcursions(longest)
 	}
@@ -149,8 +149,8 @@ func (c *counter) cancelExcursions(longest int) {
 	}
 }
 
-// wayBack returns the jump that ends an excursion which begins with the first one. By then the jumps up and down are of
-// like size, and the meter is close to where it was, or where it can have counted to. 0 is no count to come back to.
+// wayBack returns the jump that ends the excursion which begins with the first jump. At that point the jumps up and down have a
+// similar size, and the meter is close to its earlier value, or to one that it could have counted to. A return to 0 does not count.
 func (c *counter) wayBack(jumps []int, longest int) (back int, found bool) {
 	before := c.samples[jumps[0]-1]
 	var up, down float64
@@ -196,7 +196,7 @@ func (c *counter) judge(i int, level float64) (amount, nextLevel float64) {
 		}
 		amount = change
 	case change < 0 && shown >= 0 && shown <= -change && c.rate.allows(shown, earlier, later):
-		// Unless the meter counts on, or has been reset before, it may as well have failed.
+		// Unless the meter continues to count, or has been reset before, this may also be a failure.
 		f.kind = resetToZero
 		f.doubtful = c.endOfRun(i, 1) == len(c.samples)-1 && !c.has(resetToZero)
 		amount = shown
@@ -213,8 +213,8 @@ func (c *counter) judge(i int, level float64) (amount, nextLevel float64) {
 	return amount, nextLevel
 }
 
-// isOnlyRise reports whether the meter has just two readings, a day or more apart, and has risen. That is how a
-// meter begins that is read by hand, and there is no rate yet that the rise could exceed.
+// isOnlyRise reports whether the meter has just two readings, a day or more apart, and has risen. A meter
+// that is read by hand starts this way, and there is no rate yet that the rise could exceed.
 func (c *counter) isOnlyRise() bool {
 	if len(c.samples) != 2 {
 		return false
@@ -223,7 +223,7 @@ func (c *counter) isOnlyRise() bool {
 	return second.value > first.value && second.at-first.at >= oneDay.Milliseconds()
 }
 
-// jitterAt returns the finding for the time up to sample i, of which some or all is not counted because the meter is below a level.
+// jitterAt returns the finding for the time up to sample i. Some or all of that time is not counted, because the meter is below level.
 func (c *counter) jitterAt(i int, level float64) finding {
 	earlier, later := c.samples[i-1], c.samples[i]
 	if earlier.value >= level {
@@ -238,8 +238,8 @@ func (c *counter) jitterAt(i int, level float64) finding {
 	return f
 }
 
-// roseTooFar reports whether the meter may have been too high by an amount at sample i, as after a typing error. Such an
-// error also hides what was used after it, so the rise to there must be well over that at the rate before, plus the amount.
+// roseTooFar reports whether sample i may be too high by amount, for example after a typing error. Such an error also hides
+// later use, so the rise to sample i must be well above the rise expected from the earlier rate, plus amount.
 func (c *counter) roseTooFar(i int, amount float64) bool {
 	if i < 2 {
 		return i == 1
@@ -249,8 +249,8 @@ func (c *counter) roseTooFar(i int, amount float64) bool {
 	return peak.value-b.value >= 1.5*expected+amount
 }
 
-// standingSince returns the sample since which the meter has shown the count of sample i, because a stuck meter may
-// catch up on all that time. Again, 0 is no count.
+// standingSince returns the sample since which the meter has shown the value of sample i, because a stuck meter may
+// catch up on all that time. As in wayBack, the value 0 does not count.
 func (c *counter) standingSince(i int) sample {
 	if c.samples[i].value == 0 {
 		return c.samples[i]

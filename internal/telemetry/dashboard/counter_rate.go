@@ -9,22 +9,22 @@ import (
 const (
 	// A rise is a jump if it is over jumpFactor times as fast as the meter's rate.
 	jumpFactor = 4
-	// No load explains a rise that is over impossibleFactor times as fast: that is from 1 W on standby to all that a socket gives.
+	// No real load explains a rise that is over impossibleFactor times as fast: that is the step from 1 W on standby to a socket's full power.
 	impossibleFactor = 3000
-	// contextReadings is how many rises on each side of a reading tell the rate.
+	// contextReadings is how many rises on each side of a reading determine the rate.
 	contextReadings = 1000
-	// closeShare is by which share two readings may differ and be the same count, where there is no rate to tell.
+	// closeShare is the fraction by which two readings may differ and still be the same count, if no rate is known.
 	closeShare = 0.01
 )
 
-// A meterRate knows how fast a meter counts. Its rate at a reading is that of the second fastest of the other rises
-// nearby, so that two faults do not vouch for each other. Rises that may be the other half of a fall are not among those.
+// A meterRate estimates how fast a meter counts. The rate at a reading is the second fastest of the other rises nearby,
+// so that two faults do not confirm each other. Rises that may only reverse a fall are ignored.
 type meterRate struct {
 	rises    []sample // per millisecond, at the time of their later reading
 	interval int64    // the median time between readings
 }
 
-// learn replaces what r knows. The rises up to the times in climbed are known to be gradual.
+// learn computes r anew from samples. The rises up to the times in climbed are known to be gradual.
 func (r *meterRate) learn(samples []sample, climbed []int64) {
 	r.rises = r.rises[:0]
 	if len(samples) < 2 {
@@ -152,9 +152,9 @@ func (r *meterRate) reaches(rate float64, at int64) (reached, known bool) {
 	return others == 1 && asFast == 1, others > 0
 }
 
-// isSteady reports whether samples that each stand for many readings can be counted as they are. That takes a meter
-// that never falls, and whose every rise is at most tolerance times its third largest, or as many times its median rate.
-// So a jump that hides in a steady meter is at most that many of its own busy bars.
+// isSteady reports whether samples that each stand for many readings can be counted as they are. The meter must never fall,
+// and every rise must be at most tolerance times its third largest rise, or tolerance times its median rate.
+// So a jump that goes unnoticed in a steady meter is at most tolerance times one of its busy bars.
 func (c *counter) isSteady(tolerance float64) bool {
 	if len(c.findings) > 0 || c.samples[0].value == 0 || hasFall(c.samples) {
 		return false

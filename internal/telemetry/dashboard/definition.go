@@ -64,7 +64,7 @@ const (
 	KindButton      = "button"
 )
 
-// A kindInfo is what all panels of a kind have in common.
+// A kindInfo holds the properties that all panels of a kind share.
 type kindInfo struct {
 	width, height int
 	maxLines      int // 0: it shows devices or a text, not lines
@@ -120,7 +120,7 @@ func (p Panel) Size() (width, height int) {
 // NeedsChannel reports whether each source of the panel must name a channel.
 func (p Panel) NeedsChannel() bool { return kinds[p.Kind].maxLines > 0 }
 
-// Combinations returns what the panel's sources can have in Combine.
+// Combinations returns the values of Combine that the panel's sources may use.
 func (p Panel) Combinations() []string {
 	switch p.Kind {
 	case KindSeries, KindValue, KindGauge, KindBar:

@@ -16,9 +16,9 @@ import (
 
 const (
 	defaultRanked = 10
-	// hourlyFrom is from how many devices on a plot of a day or more reads only the hourly aggregates.
+	// hourlyFrom is the number of devices from which a plot of a day or more reads only the hourly aggregates.
 	hourlyFrom = 10_000
-	// plotTime is how long one Load may read the past of sources with more than MaxDevices.
+	// plotTime is how long one Load may spend reading the history of sources with more than MaxDevices devices.
 	plotTime = 10 * time.Second
 )
 
@@ -36,7 +36,7 @@ type fleetChannel struct {
 	pasts     map[pastKey]*combinedSeries // those that have been read
 }
 
-// fleetChannelOf reads the latest values of a source, of which found has the first devices. Panels share the result.
+// fleetChannelOf reads the latest values of a source. found holds the source's first devices. Panels share the result.
 func (l *loader) fleetChannelOf(ctx context.Context, source PanelSource, found []history.Source) (*fleetChannel, error) {
 	source.Label, source.Combine, source.Limit = "", "", 0
 	if f, ok := l.fleets[source]; ok {
@@ -108,7 +108,7 @@ func (l *loader) fleetOf(ctx context.Context, source PanelSource, found []histor
 	return l.caller.reader.FleetOf(ctx, found)
 }
 
-// fleetWithReadings returns the channel of a source's devices, and that of the first. If there is none, it notes that and returns nil.
+// fleetWithReadings returns the channel of all devices of a source, and the first device's channel. If there is none, it adds a note and returns nil.
 func (l *loader) fleetWithReadings(ctx context.Context, c *Content, source PanelSource) (f *fleetChannel, first history.Channel, err error) {
 	found, err := l.firstSources(ctx, c, source)
 	if err != nil || len(found) == 0 {

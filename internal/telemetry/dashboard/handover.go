@@ -14,9 +14,9 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 )
 
-// This file has what dashboards do about devices that were handed over. For most panels the history hides the other
-// customers' periods. A counter is judged on all its readings, as it is for the owner, and what it has counted between two
-// readings is then divided by time. So the customers' parts add up to the whole, also across an exchange of the meter.
+// This file handles devices that were handed over. For most panels the history hides the other customers' periods.
+// A counter is judged on all its readings, as it is for the owner, and the amount between two readings is then
+// divided by time. So the customers' parts add up to the whole, even across an exchange of the meter.
 
 // A meterShare is the time of one meter that a panel counts.
 type meterShare struct {
@@ -46,8 +46,8 @@ func (s meterShare) lacks(from, to int64) bool { return s.partly && !s.periods.O
 // hasAll reports whether all of a time is in the share.
 func (s meterShare) hasAll(from, to int64) bool { return s.length(from, to) == to-from }
 
-// nearest returns the time at which a meter is read for an edge of the bars: the edge itself or, if that is another
-// customer's, the hand-over within the bar on one of its sides. It reports whether there is just one such time.
+// nearest returns the time at which a meter is read for an edge of the bars. That is the edge itself or, if the edge is in another
+// customer's period, the hand-over within one of the two adjacent bars. It reports whether there is exactly one such time.
 func (s meterShare) nearest(edges []int64, i int) (at int64, found bool) {
 	edge := edges[i]
 	if !s.partly || slices.ContainsFunc(s.periods, func(p devices.Period) bool { return p.From <= edge && edge <= p.To }) {
@@ -76,12 +76,12 @@ func (s meterShare) overlaps(other meterShare, from, to int64) bool {
 	return slices.ContainsFunc(s.periods, func(p devices.Period) bool { return other.length(max(p.From, from), min(p.To, to)) > 0 })
 }
 
-// countsToo reports whether a source also counts some of the time that m counts of the meter which it has just read.
+// countsToo reports whether another source also counts the meter that m has just read, for some of the same time.
 func (m *measurement) countsToo(other meterSource, meter string) bool {
 	return other.fleet.Has(meter) && m.share.overlaps(other.shareOf(meter), m.from(), m.to())
 }
 
-// limitTo narrows what a caller sees to the customer of a link. One for a device stays with the customer who had that when it was made.
+// limitTo narrows a caller's view to the customer of a link. A link for a device stays with the customer who had the device when the link was made.
 func (c *caller) limitTo(l Link) {
 	c.group = l.Group
 	switch {

@@ -8,7 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 )
 
-// An interest is what a view depends on. It may cover too much, which costs a needless read, but never too little.
+// An interest describes the data that a view depends on. It may cover too much, which costs a needless read, but never too little.
 type interest struct {
 	sources    map[string]bool // devices as TYPE:ID, and topics
 	prefixes   []string        // of sources with too many devices to list: "TYPE:", or "" for all

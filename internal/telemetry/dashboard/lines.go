@@ -28,7 +28,7 @@ type Value struct {
 // A Line is one channel in a panel: of one device, or of several combined.
 type Line struct {
 	Value
-	Name   string // tells it from the panel's other lines
+	Name   string // distinguishes it from the panel's other lines
 	Source string // TYPE:ID or a topic; "" if it combines devices
 	Origin string // the device's ID, or what was combined, as in "Average of 12"
 
@@ -44,13 +44,13 @@ type Line struct {
 	combine    string
 	channel    history.Channel // or the first of those that it combines
 	combined   *fleetChannel
-	perStep    string        // what a point has of its step's readings: Mean, Min, Max, Sum or lastNumber
+	perStep    string        // how a point is computed from its step's readings: Mean, Min, Max, Sum or lastNumber
 	resolution time.Duration // of the shorter steps that its points are made from, if they are
-	guessed    bool          // that it is sent only on change
+	guessed    bool          // it is only a guess that the channel is sent on change
 	stretches  []stretch     // of a timeline that is downloaded
 
-	weighted    bool // its points are averages by time
-	approximate bool // some of those are made from stored aggregates, whose readings count alike
+	weighted    bool // its points are time-weighted averages
+	approximate bool // some of those come from stored aggregates, whose readings have equal weight
 }
 
 // Label returns what the line measures, whatever its device.

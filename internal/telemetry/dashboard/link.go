@@ -25,12 +25,12 @@ const (
 	MaxLinkLife     = 366 * 24 * time.Hour
 	maxLinks        = 200 // of one dashboard
 
-	// One link gets a request in each linkEvery on average. Opening its page takes up to three, and keeping it open none.
+	// One link may get one request per linkEvery on average. Opening its page needs up to three, and keeping it open needs none.
 	linkEvery = 50 * time.Millisecond
 	linkBurst = 300
 )
 
-// linkScope is all that a link may use of its maker's rights. Topics without a device take CommandReceive.
+// linkScope lists the maker's rights that a link may use. Topics without a device need CommandReceive.
 var linkScope = rbac.Of(rbac.DeviceRead, rbac.EventReceive, rbac.CommandReceive, rbac.AlertRead)
 
 // LinkTerms say what a link shows, and for how long.
@@ -50,7 +50,7 @@ type Link struct {
 	Embed            string // checked origins, with spaces between them
 	Maker            auth.Principal
 	Created, Expires time.Time
-	Problem          string // why it does not open, and what helps; only Links sets it
+	Problem          string // why it does not open, and how to fix that; only Links sets it
 
 	orgName  string
 	verified bool
@@ -82,7 +82,7 @@ func (s *Service) readLinks(ctx context.Context, tx *store.Tx, org auth.OrgID, c
 	return all, errs.While("read dashboard links", err)
 }
 
-// linker admits a caller who may make links to a dashboard. A link is a credential, so it takes
+// linker admits a caller who may make links to a dashboard. A link is a credential, so this needs
 // the permission to create API keys.
 func (s *Service) linker(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (*caller, Dashboard, error) {
 	c, err := s.caller(ctx, a, org)
@@ -246,8 +246,8 @@ func (s *Service) deleteLink(ctx context.Context, a iam.Actor, org auth.OrgID, l
 	})
 }
 
-// checkLinksAllowChange refuses a change that would hide d's links from those who can revoke
-// them, or let a limited caller choose what a link shows with somebody else's wider rights.
+// checkLinksAllowChange refuses a change that would hide d's links from those who can revoke them. It also
+// refuses to let a limited caller choose the content of a link that has somebody else's wider rights.
 func (s *Service) checkLinksAllowChange(ctx context.Context, tx *store.Tx, c *caller, d Dashboard) error {
 	links, err := s.readLinks(ctx, tx, c.org, `dashboard = $3`, d.ID)
 	if err != nil {

@@ -15,7 +15,7 @@ const (
 	MaxEmbed = 1000
 )
 
-// origin admits only what has no further meaning in a content security policy.
+// origin matches only characters that have no special meaning in a content security policy.
 var origin = regexp.MustCompile(`^(https://[a-z0-9-]{1,63}(?:\.[a-z0-9-]{1,63})*)(?::([1-9][0-9]{0,4}))?/?$`)
 
 // parseEmbed checks a list of sites, and returns their origins with spaces between them.

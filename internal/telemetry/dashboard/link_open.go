@@ -13,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// errNoLink is all that a stranger learns about a link that does not work.
+// errNoLink is the only error that a visitor sees for a link that does not work.
 var errNoLink = errs.E(errs.NotFound, "this link has expired or was revoked; ask whoever sent it for a new one")
 
 // OpenLink returns the view of whoever has a link's token. device is their choice in a dashboard for a type.
@@ -37,7 +37,7 @@ func (s *Service) ReopenLink(ctx context.Context, org auth.OrgID, token secret.S
 	return s.linkView(ctx, org, l, address, device)
 }
 
-// actor returns as whom the link reads, for a visitor at an address.
+// actor returns the actor with whose rights the link reads, for a visitor at an address.
 func (l Link) actor(org auth.OrgID, address string) iam.Actor {
 	a := iam.Actor{Principal: l.Maker, Address: address, Verified: l.verified, Scoped: true, Scope: linkScope}
 	if l.provider != "" {
@@ -75,8 +75,8 @@ func (s *Service) linkView(ctx context.Context, org auth.OrgID, l Link, address,
 	return v, nil
 }
 
-// findLink returns the link with a token, unless its organisation is disabled, or its group or
-// device was deleted: another one with that name is not what the maker meant. Nor does a link outlast
+// findLink returns the link with a token. It fails if the organisation is disabled, or if the link's group or
+// device was deleted: a new one with that name is not the one the maker meant. A link also ends with
 // the membership in which it was made.
 func (s *Service) findLink(ctx context.Context, org auth.OrgID, token secret.String) (l Link, err error) {
 	err = s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {

@@ -40,7 +40,7 @@ func (s *Service) linkProblem(ctx context.Context, org auth.OrgID, l Link) (prob
 
 func isLinkRefusal(err error) bool { return err != nil && errors.Is(withoutReason(err), errNoLink) }
 
-// storedProblem is the part of linkProblem that the store can tell.
+// storedProblem is the part of linkProblem that can be decided from the store.
 func (s *Service) storedProblem(ctx context.Context, tx *store.Tx, org auth.OrgID, l Link) (string, error) {
 	if problem, err := l.finalProblem(ctx, tx, org); err != nil || problem != "" {
 		return problem, err
@@ -65,7 +65,7 @@ func (l Link) finalProblem(ctx context.Context, tx *store.Tx, org auth.OrgID) (s
 	return "", err
 }
 
-// Belongings returns how the links of a leaver are listed, handed over and ended.
+// Belongings returns how the links of a departing member are listed, handed over and ended.
 func (s *Service) Belongings() *access.Handler {
 	return &access.Handler{
 		Read: rbac.Of(rbac.ApplicationWrite, rbac.EventReceive), Write: rbac.Of(rbac.ApplicationWrite), Lasting: true,
@@ -103,7 +103,7 @@ func endLink(ctx context.Context, tx *store.Tx, b access.Belonging, e *iam.Effec
 	return store.Exec(ctx, tx, `DELETE FROM dashboard_link WHERE org = $1 AND id = $2`, e.Org, b.ID)
 }
 
-// handOverLink also dates the link anew, or it would look as if an earlier membership of its new owner had left it.
+// handOverLink gives a link to a new owner. It also resets the link's date, or the link would seem to come from that owner's earlier membership.
 func (s *Service) handOverLink(ctx context.Context, tx *store.Tx, b access.Belonging, to iam.StoredActor, e *iam.Effect) error {
 	e.Action, e.Target, e.Detail = "dashboard_link.update", b.ID, map[string]any{"maker": to.Principal.String()}
 	const q = `UPDATE dashboard_link SET maker_kind = $3, maker = $4, verified = $5, provider = $6, created_at = $7 WHERE org = $1 AND id = $2`

@@ -34,7 +34,7 @@ type Content struct {
 
 	fullNames map[string]string // of the single devices that its sources name
 	unitNotes unitNotes         // the changes of unit that its notes name
-	cutNotes  []string          // those of Notes which say that it has no room for all devices
+	cutNotes  []string          // the Notes which say that there is no room for all devices
 }
 
 // FullName returns TYPE:ID for a device that one of the panel's sources names, and else the name as it is.
@@ -85,7 +85,7 @@ func (v *View) Load(ctx context.Context, p Period) ([]Content, error) {
 // Latest is Load without past readings, and so costs little enough to repeat every second or two.
 func (v *View) Latest(ctx context.Context) ([]Content, error) { return v.load(ctx, nil) }
 
-// Warnings says what the panels of a definition cannot show as things are, such as a misspelt channel.
+// Warnings lists the problems that the panels of a definition currently have, such as a misspelt channel.
 func (s *Service) Warnings(ctx context.Context, a iam.Actor, org auth.OrgID, definition Definition) ([]string, error) {
 	v, err := s.Preview(ctx, a, org, definition, "")
 	if err != nil {
@@ -158,7 +158,7 @@ func (l *loader) sources(ctx context.Context, c *Content, source PanelSource) ([
 	return found, err
 }
 
-// firstSources returns up to one more than MaxDevices of a source's devices, and notes if there are none.
+// firstSources returns up to MaxDevices+1 of a source's devices, and adds a note if there are none.
 func (l *loader) firstSources(ctx context.Context, c *Content, source PanelSource) ([]history.Source, error) {
 	found, err := l.Select(ctx, source, MaxDevices+1)
 	switch {
@@ -203,7 +203,7 @@ func (l *loader) last(ctx context.Context, c history.Channel) (*tsdb.Point, erro
 	if err != nil {
 		return nil, err
 	}
-	if p == nil { // it has expired, as a setpoint does that nobody changes
+	if p == nil { // it has expired, as happens to a setpoint that nobody changes
 		kept, err := c.Aggregate(ctx, never, never, tsdb.Grid{Step: 1, Before: 1})
 		if err != nil {
 			return nil, err

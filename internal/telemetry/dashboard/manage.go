@@ -69,7 +69,7 @@ func (s *Service) stored(ctx context.Context, c *caller, id string) (d Dashboard
 	return d, err
 }
 
-// Create stores a dashboard. Without an audience a person's is private, and any other is the organisation's.
+// Create stores a dashboard. Without an audience, a person's dashboard is private, and any other is shared with the organisation.
 func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, definition Definition, sharing Sharing) (Dashboard, error) {
 	c, err := s.caller(ctx, a, org)
 	if err != nil {

@@ -172,7 +172,7 @@ func setAsideExchanges(ctx context.Context, tx *store.Tx, org auth.OrgID, name s
 	return store.Exec(ctx, tx, rename, org, name, t.FormerName())
 }
 
-// checkOtherExchanges refuses one exchange too many, and one that is stated twice, which would shift the readings twice.
+// checkOtherExchanges refuses an exchange beyond the limit. It also refuses a duplicate, which would shift the readings twice.
 func checkOtherExchanges(ctx context.Context, tx *store.Tx, org auth.OrgID, x MeterExchange) error {
 	others, err := store.Collect(ctx, tx, (*MeterExchange).columns, selectExchanges+`x.source = $2`, org, x.Source)
 	if err != nil {
@@ -270,7 +270,7 @@ func (s *Service) giveFormerNames(ctx context.Context, org auth.OrgID, all []Met
 	return nil
 }
 
-// DeleteExchange withdraws a statement. It takes the same rights as CreateExchange.
+// DeleteExchange withdraws a statement. It needs the same rights as CreateExchange.
 func (s *Service) DeleteExchange(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error {
 	reader, err := s.History.Reader(ctx, a, org)
 	if err != nil {

@@ -11,10 +11,10 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// lastNumber is what a point has of a state or a counter. Their average is a value that the device never had.
+// lastNumber makes a point show the last value of its step. States and counters use it, since their average is a value that the device never had.
 const lastNumber = "last"
 
-// fillPast gives a line what the panel shows of the period.
+// fillPast reads a line's data for the period.
 func (l *loader) fillPast(ctx context.Context, c *Content, line *Line) (err error) {
 	hasPast := c.Kind == KindSeries || c.Kind == KindValue || c.Kind == KindTimeline
 	if l.period == nil || !hasPast || line.combined == nil && !l.mayQuery(c, 1) {
@@ -39,8 +39,8 @@ func (l *loader) fillPast(ctx context.Context, c *Content, line *Line) (err erro
 	return l.fillSteps(ctx, c, line)
 }
 
-// lineSteps divides the period for a line. A plot that slides keeps whole steps unless its points are figures to
-// quote, so that its first point does not change each time.
+// lineSteps divides the period for a line. A sliding plot keeps whole steps, so that its first point does not change
+// with each load. It does not if its points are figures that a reader would quote.
 func (l *loader) lineSteps(c *Content, line *Line) (Steps, error) {
 	length := l.stepLength(c, line)
 	if l.period.Sliding && c.Step == "" && c.PerStep != Sum {
@@ -49,7 +49,7 @@ func (l *loader) lineSteps(c *Content, line *Line) (Steps, error) {
 	return l.period.steps(length)
 }
 
-// needsShorterSteps reports whether the aggregates of a step cannot tell its point. The peak of a sum is not the sum
+// needsShorterSteps reports whether a step's point cannot be computed from its aggregates. The peak of a sum is not the sum
 // of its devices' peaks.
 func (l *Line) needsShorterSteps(p Panel) bool {
 	return (p.PerStep == Min || p.PerStep == Max) && (l.combine == Sum || l.combine == Mean)
@@ -152,12 +152,12 @@ func (l *loader) weighed(line *Line, grid tsdb.Grid, hold, detail int64) tsdb.Gr
 	if !line.weighted {
 		return grid
 	}
-	grid.Months = line.Steps.Length == usualLengths[Month] // the averages of days do not tell that of their month
+	grid.Months = line.Steps.Length == usualLengths[Month] // a month's average cannot be computed from the averages of its days
 	grid.Weigh = &tsdb.Weighing{Hold: hold, Until: l.s.Now().UnixMilli(), Detail: detail}
 	return grid
 }
 
-// noteDividedAggregates says so if an end of the period lies within a stored aggregate, whose sum cannot be divided.
+// noteDividedAggregates adds a note if an end of the period lies within a stored aggregate, whose sum cannot be divided.
 func (l *loader) noteDividedAggregates(c *Content, steps Steps) {
 	keep, today := l.caller.reader.Keep, l.s.Now().Truncate(oneDay)
 	for _, stored := range []struct {

@@ -38,8 +38,8 @@ func (p Period) zone() *time.Location {
 	return p.From.Location()
 }
 
-// Shifted returns the period that lies n times its length later, and the name of the range that shows it now, if one
-// does. Whole days and months stay whole. ok is false if that period has not begun, or cannot be shown.
+// Shifted returns the period moved forward by n times its length, and the name of the range that now equals it, if any.
+// Whole days and months stay whole. ok is false if that period has not begun, or cannot be shown.
 func (p Period) Shifted(n int, now time.Time) (shifted Period, name string, ok bool) {
 	from, to := p.wholeSteps()
 	shift := shiftOf(from, to)
@@ -85,7 +85,7 @@ type Range struct {
 // DefaultRange is shown where a Definition names none.
 const DefaultRange = "24h"
 
-// Ranges start with those that have a length, from the shortest.
+// Ranges lists the offered ranges. Those with a length come first, the shortest at the front.
 var Ranges = []Range{
 	{Name: "15m", Length: 15 * time.Minute},
 	{Name: "1h", Length: time.Hour},

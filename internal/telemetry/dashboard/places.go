@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// fixLookBack is how far before its latest report a tracker's last valid position is looked for.
+	// fixLookBack is how far back from its latest report a tracker's last valid position is searched.
 	fixLookBack = 60 * 24 * time.Hour
 	// maxFixHours is how many hours of that are read in full.
 	maxFixHours = 6
@@ -46,7 +46,7 @@ func (l *loader) fillPlaces(ctx context.Context, c *Content) error {
 	return l.fillTracks(ctx, c)
 }
 
-// placeAt returns nil for what is no position. Receivers without a fix report 0, 0, or numbers out of range.
+// placeAt returns a position, or nil if the values are not valid. Receivers without a fix report 0, 0, or numbers out of range.
 func placeAt(latitude, longitude *tsdb.Point) *mgmt.Place {
 	if latitude.Count == 0 || longitude.Count == 0 {
 		return nil
@@ -108,7 +108,7 @@ func (r *Row) findFix(ctx context.Context, channels [2]history.Channel, hour tim
 			longitudes = longitudes[:n-1]
 		}
 		nearest := len(longitudes) - 1
-		// Half of 0, 0 must not be paired with half of the position before it.
+		// One coordinate of 0, 0 must not be paired with a coordinate of the previous position.
 		if nearest < 0 || apart(nearest) > sameFix || latitude.Sum == 0 || longitudes[nearest].Sum == 0 {
 			continue
 		}

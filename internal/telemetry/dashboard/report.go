@@ -21,7 +21,7 @@ import (
 const (
 	maxFigures     = 12      // of one panel in a report's e-mail
 	maxReportBytes = 7 << 20 // of its files; encoded, they fit the 10 MB that most mail servers accept
-	// maxSummaryTime is for how long after its start a report goes on reading single devices.
+	// maxSummaryTime is how long after its start a report continues to read single devices.
 	maxSummaryTime = 80 * time.Second
 )
 
@@ -33,7 +33,7 @@ type ReportRequest struct {
 	Before       time.Time // its zone counts unless the dashboard has one
 	Where        string    // a condition that all its devices must meet
 	DecimalComma bool
-	// HidesAlarms, unless it is nil, tells the devices whose alarms are left out. It gets nil for a topic or a deleted device.
+	// HidesAlarms, unless it is nil, selects the devices whose alarms are left out. It gets nil for a topic or a deleted device.
 	HidesAlarms func(*devices.Facts) bool
 }
 
@@ -62,7 +62,7 @@ type ReportPart struct {
 // A Figure is one line of a summary.
 type Figure struct{ Name, Value string }
 
-// Report reads the panels that have readings of devices which a may see. It is an error if there are none.
+// Report reads the panels that have readings of devices which the actor may see. It is an error if there are none.
 func (s *Service) Report(ctx context.Context, a iam.Actor, org auth.OrgID, q ReportRequest) (Report, error) {
 	deadline := time.Now().Add(s.summaryTime)
 	c, err := s.caller(ctx, a, org)
@@ -282,8 +282,8 @@ func (r *reporter) sumUp(ctx context.Context, d *draft, limits alarm.LimitSet) e
 	return nil
 }
 
-// fitFiles writes the summaries, and keeps those of the panels' own files for which there is room then.
-// A summary may take an equal share of the room that the shorter ones have left.
+// fitFiles writes the summaries, and then keeps as many of the panels' own files as still fit.
+// A summary may use an equal share of the room that the shorter summaries have left.
 func (r *reporter) fitFiles(drafts []*draft) error {
 	room := r.s.reportBytes
 	shortestFirst := slices.SortedStableFunc(slices.Values(drafts), func(a, b *draft) int { return a.table.rows - b.table.rows })

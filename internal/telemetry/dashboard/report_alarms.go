@@ -104,7 +104,7 @@ func (r *reporter) alarmTimes(a alarm.Alarm) string {
 	return "from " + local(a.Raised) + " to " + local(a.Cleared)
 }
 
-// alarmTable has neither comments nor who has acknowledged an alarm: those are for members, and a recipient need not be one.
+// alarmTable lists alarms. It omits comments and who acknowledged an alarm: those are for members, and a recipient may not be a member.
 func alarmTable(all []alarm.Alarm, notes []string) reportTable {
 	headings := func(w *sheet) []string {
 		times := []string{w.TimeHeading("Raised"), w.TimeHeading("Acknowledged"), w.TimeHeading("Cleared")}

@@ -15,7 +15,7 @@ const noReadings = "no readings"
 // A formatter writes a number with its unit.
 type formatter func(history.Display, float64) string
 
-// numberFormat does not group thousands: to half of the world, 2,232 is a little over two.
+// numberFormat returns a formatter that does not group thousands: in many countries, 2,232 means a little over two.
 func numberFormat(decimalComma bool) formatter {
 	signs := strings.NewReplacer(",", "")
 	if decimalComma {
@@ -26,7 +26,7 @@ func numberFormat(decimalComma bool) formatter {
 	}
 }
 
-// dropGuesses leaves only the period's own readings to a line whose values merely seem to hold until the next.
+// dropGuesses keeps only the period's own readings in a line that is merely guessed to be sent on change.
 func (l *loader) dropGuesses(ctx context.Context, line *Line) error {
 	if !line.guessed {
 		return nil
@@ -61,7 +61,7 @@ func (c *Consumption) figures(format formatter) []Figure {
 	return all
 }
 
-// largestFirst orders stacks by their totals. One that has the rest of a source comes last, since it is no device.
+// largestFirst orders stacks by their totals. A stack for the remaining devices of a source comes last, since it is not a device.
 func largestFirst(a, b Stack) int {
 	switch {
 	case a.Others == b.Others:

@@ -118,7 +118,7 @@ type panelSummary struct {
 	earlierUnits unitNotes
 }
 
-// readExtremes reads all devices of a panel's sources, which have the fleets. It gives up on the rest at the deadline.
+// readExtremes reads all devices of a panel's sources, which are given as fleets. It skips the remaining ones at the deadline.
 func (s *panelSummary) readExtremes(ctx context.Context, fleets []history.Fleet, deadline time.Time) error {
 	s.byName = map[tsdb.Name]*deviceSummary{}
 	for i, source := range s.panel.Sources {
@@ -243,8 +243,8 @@ func (s *panelSummary) scan(ctx context.Context, channel string, fleet history.F
 	return nil
 }
 
-// rank puts first the devices that have passed an alarm's limit, by how far; then those that have met a threshold of the panel;
-// then the others, by how far their extremes are from the usual ones of their peers. Those without numbers come last.
+// rank sorts the devices. First come those beyond an alarm's limit, by how far; then those that met a threshold of the panel;
+// then the others, by how far their extremes are from the usual extremes of their peers. Devices without numbers come last.
 func (s *panelSummary) rank(limits alarm.LimitSet) {
 	type quantity struct{ channel, unit string }
 	alike := map[quantity][]*deviceSummary{}
@@ -264,8 +264,8 @@ func (s *panelSummary) rank(limits alarm.LimitSet) {
 	})
 }
 
-// judge sets the concern and the distance of devices that measure the same quantity. A device's peers are those of its type,
-// since a fridge is no warm freezer, unless the type has too few for a median to ignore one that is off.
+// judge sets the concern and the distance of devices that measure the same quantity. A device's peers are the devices of its type,
+// so that a fridge is not judged as a warm freezer. The exception is a type with too few devices for a median to ignore one outlier.
 func (s *panelSummary) judge(devices []*deviceSummary, limits alarm.LimitSet) {
 	const fewestPeers = 3
 	byType := map[string][]*deviceSummary{}
@@ -428,7 +428,7 @@ func (s *panelSummary) computeFigure(ctx context.Context, d *deviceSummary) erro
 		return nil
 	}
 	line := d.Line // a copy, so that its points are not kept
-	s.queries = 0  // the deadline takes the place of that limit
+	s.queries = 0  // the deadline replaces the limit on queries
 	if err := s.fillPast(ctx, &Content{Panel: s.panel}, &line); err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 
 // Times are in milliseconds here.
 const (
-	// rhythmReadings is how many readings tell how often a device reports.
+	// rhythmReadings is how many readings are used to estimate how often a device reports.
 	rhythmReadings = 16
 	// A device is silent after so many of its intervals, and not before minSilence.
 	missedReports = history.MissedReports
@@ -22,10 +22,10 @@ const (
 	never = tsdb.Forever
 )
 
-// statedSilence returns after how long a channel is silent by what its type states, or 0.
+// statedSilence returns the time after which a channel is silent according to its type, or 0.
 func statedSilence(m *reading.Meaning) int64 { return history.StatedSilence(m) }
 
-// silenceOf returns after how long a device is silent, by its readings and its aggregates of a step.
+// silenceOf estimates the time after which a device is silent, from its readings and its aggregates of one step.
 func silenceOf(points []tsdb.Point, step int64) int64 {
 	intervals := make([]int64, 0, 64)
 	for i := 1; i < len(points); i++ {
@@ -45,7 +45,7 @@ func silenceOf(points []tsdb.Point, step int64) int64 {
 	return max(missedReports*usualInterval(intervals), minSilence)
 }
 
-// usualInterval returns what nine in ten intervals stay within, so that an outage does not count and an irregular sender does. It sorts them.
+// usualInterval sorts intervals and returns their 90th percentile. This ignores an outage, but allows for an irregular sender.
 func usualInterval(intervals []int64) int64 {
 	slices.Sort(intervals)
 	return intervals[(len(intervals)-1)*9/10]
@@ -67,7 +67,7 @@ func maxGap(points []tsdb.Point, step int64) int64 {
 }
 
 // seemsOnChange guesses whether the last readings before a time were sent only because the value had changed:
-// none repeats the one before, they keep no rhythm, and one has stood for more than an hour.
+// none repeats the previous one, they have no regular interval, and one stayed unchanged for more than an hour.
 func seemsOnChange(readings []tsdb.Point, until int64) bool {
 	if len(readings) == 0 {
 		return false

@@ -7,7 +7,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// wholeShare is from which share of a step on a device counts for all of it.
+// wholeShare is the share of a step that a device must cover to count for the whole step.
 const wholeShare = 0.98
 
 // A sampler finds the value of a device in each step.
@@ -17,15 +17,15 @@ type sampler struct {
 	weighted bool  // the points are averages by time
 	until    int64 // no value is carried beyond this
 
-	estimated   bool  // so is some last value
-	approximate bool  // so is some average by time
+	estimated   bool  // some last value is estimated
+	approximate bool  // some time-weighted average is approximate
 	earliest    int64 // no value of the latest device is from before this time; never if it had none
 	own, held   tsdb.Point
-	share       float64 // of its step for which the latest value is an average by time
+	share       float64 // the share of its step that the latest time-weighted average covers
 }
 
-// each calls fn for the steps in which a device has a value: its own or, unless it is silent by the step's end, the last
-// earlier one. points are an answer to the grid of choosePoints. The value is the Mean of what fn gets.
+// each calls fn for the steps in which a device has a value: the step's own value or else, unless the device is silent by the
+// step's end, the last earlier one. points were read with the grid of choosePoints. The value is the Mean of fn's point.
 func (s *sampler) each(points []tsdb.Point, silence int64, to unit.Conversion, fn func(step int, p *tsdb.Point, reported bool)) {
 	before, points, _ := tsdb.SplitOutside(points, s.from())
 	heldUntil := -never
@@ -89,7 +89,7 @@ func (s *sampler) noteOwn(start int64, before []tsdb.Point, silence int64) {
 	}
 }
 
-// reduce makes the mean of a step's own aggregate what the line shows of it.
+// reduce sets the mean of a step's own aggregate to the value that the line shows for that step.
 func (s *sampler) reduce(last float64) {
 	switch s.perStep {
 	case Min:

@@ -1,7 +1,7 @@
 // Package dashboard keeps dashboards, decides who sees them, and reads what their panels show.
 //
-// A dashboard grants nothing. Its panels are read with the rights of
-// whoever looks, so a viewer who is limited to groups gets only their devices. A read-only link
+// A dashboard grants nothing. Its panels are read with the rights of the viewer,
+// so a viewer who is limited to groups gets only their devices. A read-only link
 // has the present rights of its maker, and shows its dashboard and nothing else.
 package dashboard
 

@@ -10,10 +10,10 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// sampledRhythms is how many devices of each type tell from which age the others of a large fleet need a closer look.
+// sampledRhythms is how many devices of each type are sampled to find the age from which the others must be checked for silence.
 const sampledRhythms = 16
 
-// A typeAges is what decides which devices of one type are silent.
+// A typeAges holds the ages that decide which devices of one type are silent.
 type typeAges struct {
 	oldest int64 // of the latest readings; 0 if one has expired
 	sample []string

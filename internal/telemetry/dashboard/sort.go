@@ -22,7 +22,7 @@ func (p Panel) firstChannel() string {
 	return ""
 }
 
-// sortByValue puts lines or rows in an order of Panel.Sort. What cannot be compared with the first unit comes last.
+// sortByValue sorts lines or rows in an order of Panel.Sort. Values that cannot be compared with the first unit come last.
 func sortByValue[T any](all []T, order string, valueOf func(T) Value) {
 	if order == "" {
 		return
@@ -40,7 +40,7 @@ func sortByValue[T any](all []T, order string, valueOf func(T) Value) {
 	slices.SortStableFunc(all, func(a, b T) int { return cmp.Compare(key(a), key(b)) })
 }
 
-// rankedIfLarge has a sorted panel rank a source that is too large to list. Sorting only its first devices would miss the highest.
+// rankedIfLarge makes a sorted panel rank a source that is too large to list. Sorting only its first devices would miss the highest.
 func (l *loader) rankedIfLarge(ctx context.Context, c *Content, source PanelSource) (PanelSource, error) {
 	if c.Sort == "" || source.Combine != "" {
 		return source, nil
@@ -60,7 +60,7 @@ func (l *loader) rankedIfLarge(ctx context.Context, c *Content, source PanelSour
 	return source, nil
 }
 
-// rowSources returns the devices that a source adds to a table. Beside one that ranks, the others add only their columns.
+// rowSources returns the devices that a source adds to a table. If one source ranks, the others add only their columns.
 func (l *loader) rowSources(ctx context.Context, c *Content, source PanelSource) ([]history.Source, error) {
 	if !source.Ranks() && slices.ContainsFunc(c.Sources, PanelSource.Ranks) {
 		return nil, nil

@@ -15,7 +15,7 @@ import (
 const Slots = 1000
 
 const (
-	// A line tells so many numbers and so many names apart.
+	// A line distinguishes at most this many numbers and this many names.
 	maxNumbers = 6
 	maxNames   = 9
 	minOutage  = time.Minute
@@ -27,7 +27,7 @@ const (
 	OtherNames  = "other"
 )
 
-// lookBacks are the times before a period in which a timeline looks for its first state, one after the other.
+// lookBacks are the spans before a period that a timeline searches, in order, for its first state.
 var lookBacks = []time.Duration{5 * time.Minute, 2 * time.Hour, 48 * time.Hour, 60 * 24 * time.Hour}
 
 // idleWords are the texts that say that nothing is going on.
@@ -98,7 +98,7 @@ func (l *loader) fillStates(ctx context.Context, c *Content, line *Line) error {
 	return err
 }
 
-// readingsBefore returns the last few readings before a time. They tell the first state, and how often the device reports.
+// readingsBefore returns the last few readings before a time. They give the first state, and show how often the device reports.
 func readingsBefore(v tsdb.View, at int64) ([]tsdb.Point, error) {
 	const enough = 8
 	var last []tsdb.Point

@@ -45,7 +45,7 @@ func (t *timeline) addExpired(v tsdb.View, c *Content) error {
 		}
 		t.add(tsdb.Point{Time: p.Time, Sum: p.Min, Min: p.Min, Max: p.Min, Count: 1})
 	}
-	// Slots repeat a state even if the device reports only changes, so they say nothing of its habits.
+	// Slots repeat a state even if the device reports only changes, so they do not show how the device reports.
 	t.repeats, t.changes = 0, 0
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 
 const (
 	maxTracks = 24
-	// trackSteps is into how many steps a track divides the hours in which its device reported. It has the last position of each.
+	// trackSteps is the number of steps into which a track divides the hours in which its device reported. It keeps the last position of each.
 	trackSteps = 2000
 )
 
@@ -66,7 +66,7 @@ func (l *loader) fillTrack(ctx context.Context, row *Row) error {
 		if err != nil {
 			return err
 		}
-		// Of expired readings, the average is left. That is no position if it includes a 0, or is of a long way.
+		// Of expired readings, only the average is left. It is not a valid position if it includes a 0, or covers a long distance.
 		points = slices.DeleteFunc(points, func(p tsdb.Point) bool { return p.Max-p.Min > 1 })
 		degrees[i] = slices.DeleteFunc(points, func(p tsdb.Point) bool { return p.Time < from || p.Time >= to })
 	}

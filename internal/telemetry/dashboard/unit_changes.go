@@ -14,8 +14,8 @@ import (
 )
 
 // Readings from before a change of unit keep their numbers until they are converted, but a panel has one unit.
-// So a panel that shows any of them names the change. It learns of changes only through
-// the sources that it has read, and so tells nothing about those that its viewer may not see.
+// So a panel that shows any of them names the change. It finds changes only through the sources
+// that it has read, and so reveals nothing about sources that its viewer may not see.
 
 // unitChangesOf returns the changes of a channel's unit, for all sources. Panels share the result.
 func (l *loader) unitChangesOf(ctx context.Context, channel string) (history.UnitChanges, error) {
@@ -83,7 +83,7 @@ func (l *loader) noteEarlierUnit(ctx context.Context, c *Content, line *Line, ea
 	return nil
 }
 
-// noteUnitOfLatest says so if a latest value is from before a change of unit. A plot has noteEarlierUnit instead.
+// noteUnitOfLatest adds a note if a latest value is from before a change of unit. A plot uses noteEarlierUnit instead.
 func (l *loader) noteUnitOfLatest(ctx context.Context, c *Content, name tsdb.Name, v Value) error {
 	if v.Last == nil || v.Last.Count == 0 || c.Kind == KindSeries || c.Kind == KindTimeline {
 		return nil
@@ -104,7 +104,7 @@ func (c *Content) noteLatestBefore(change history.UnitChange) {
 		reading.QuoteChannel(change.Channel), cmp.Or(change.Unit, "another unit"))
 }
 
-// addLatest is summary.add that also keeps a change of unit which came after the reading.
+// addLatest is like summary.add, and also records a change of unit that came after the reading.
 func (f *fleetChannel) addLatest(s *summary, l *tsdb.Latest) {
 	s.add(l)
 	if len(f.changes) == 0 || s.laterChange != nil || l.Last.Count == 0 {

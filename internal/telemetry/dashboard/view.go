@@ -37,7 +37,7 @@ type View struct {
 // Recording reports whether the organisation's history is on.
 func (v *View) Recording() bool { return v.caller.reader.Enabled }
 
-// May reports whether the viewer has a permission, so that a panel offers only what can be done. Through a link, nobody has.
+// May reports whether the viewer has a permission, so that a panel offers only allowed actions. It is always false through a link.
 func (v *View) May(ctx context.Context, p rbac.Permission, scope rbac.Scope) bool {
 	if v.Link.ID != "" {
 		return false
@@ -46,7 +46,7 @@ func (v *View) May(ctx context.Context, p rbac.Permission, scope rbac.Scope) boo
 	return err == nil
 }
 
-// Open returns the caller's view of a stored dashboard. One for a type is shown for device or, with "", for the first.
+// Open returns the caller's view of a stored dashboard. A dashboard for a type is shown for device or, if that is "", for the first device.
 func (s *Service) Open(ctx context.Context, a iam.Actor, org auth.OrgID, id, device string) (*View, error) {
 	c, err := s.caller(ctx, a, org)
 	if err != nil {

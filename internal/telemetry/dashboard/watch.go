@@ -17,10 +17,10 @@ type Changes uint32
 const (
 	NewReadings Changes = 1 << iota
 	NewStates           // of devices, alarms or commands
-	NewSettings         // or rights: whatever was read may be wrong, or no longer the viewer's to see
+	NewSettings         // or new rights: anything that was read may be wrong, or no longer visible to the viewer
 )
 
-// A Watch tells when a view may show something else. It reads nothing while it waits.
+// A Watch signals when a view may have changed. It reads nothing while it waits.
 type Watch struct {
 	// C receives after a change. Changes that follow each other closely are merged.
 	C chan struct{}
@@ -116,7 +116,7 @@ func (w *Watch) Notify(c Changes) {
 	}
 }
 
-// Rights returns a text that two viewers of a dashboard share only if they may see the same. It is read anew with each call.
+// Rights returns a string that is equal for two viewers of a dashboard only if they may see the same data. It is read anew with each call.
 func (v *View) Rights(ctx context.Context) (string, error) {
 	held, err := v.s.Devices.Fingerprint(ctx, v.caller.actor, v.caller.org)
 	return held + " " + v.Link.ID, err

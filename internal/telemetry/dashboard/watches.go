@@ -12,8 +12,8 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// watches passes changes to the watches that they concern. It hears all of them also in a cluster and
-// with separate roles, because the process that answers requests is the one that writes, and records or is told.
+// watches passes changes to the watches that they concern. It receives all changes, even in a cluster or with separate roles:
+// the process that answers requests also does the writing, and either records the readings or is notified of them.
 type watches struct {
 	mu    sync.RWMutex // guards byOrg and all that it holds
 	byOrg map[auth.OrgID]*orgWatches
@@ -155,7 +155,7 @@ func (ws *watches) notify(org auth.OrgID, c Changes, concerned func(*Watch) bool
 	}
 }
 
-// notifyAccess has the viewers of an organisation checked or, with "", those of all.
+// notifyAccess triggers an access check for the viewers of an organisation or, if org is "", of all organisations.
 func (ws *watches) notifyAccess(org auth.OrgID) {
 	ws.mu.RLock()
 	defer ws.mu.RUnlock()

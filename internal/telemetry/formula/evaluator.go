@@ -21,32 +21,32 @@ const (
 	maxBytes = 32 << 10
 )
 
-// A Device is what formulas know of a device besides the moment.
+// A Device holds the data about a device that formulas can read, apart from the current moment.
 type Device struct {
 	Latest   []Sample // by slot; it may be nil unless Evaluator.NeedsLatest
 	Metadata []any    // from Program.ReadMetadata
-	// Untimed says that the stored readings have their times of arrival. Those of events say so themselves.
+	// Untimed says that the stored readings have their times of arrival. Readings from events carry this flag themselves.
 	Untimed bool
-	// Unmarked says by slot that bad readings may have left no trace so far. It may be nil.
+	// Unmarked says, for each slot, that earlier bad readings may not have been recorded. It may be nil.
 	Unmarked []bool
 
 	order int64 // of the last moment
 }
 
-// A Result is what became of a formula at a moment.
+// A Result is the outcome of a formula at a moment.
 type Result struct {
 	Channel string
 	Sample       // unless there is a gap
 	Gap     *Gap // nil if there is a value
 }
 
-// An Evaluator computes moments. Its zero value is ready, and keeps its space between them. It is not safe for concurrent use.
+// An Evaluator computes moments. Its zero value is ready to use, and it reuses its buffers. It is not safe for concurrent use.
 type Evaluator struct {
 	// Cost adds up the steps that formulas have taken.
 	Cost int
 	// Follows, if the future is known, reports whether a slot has another reading up to some time.
 	Follows func(slot int, until int64) bool
-	// AnyRhythm has a reading count as stale only if it would be so at any rhythm of its channel.
+	// AnyRhythm makes a reading count as stale only if it would be stale at any reporting interval of its channel.
 	AnyRhythm bool
 
 	program *Program
@@ -140,8 +140,8 @@ func (e *Evaluator) Compute(p *Program, d *Device, moment []tsdb.Reading) []Resu
 	return e.results
 }
 
-// inferFailures is for the time before a formula, when bad readings were only left out. An input with missing values
-// counts as bad if it is absent from a message that had it the last time.
+// inferFailures handles the time before a formula existed, when bad readings were simply left out. An input with missing
+// values counts as bad if it is absent from a message that contained it the last time.
 func (e *Evaluator) inferFailures() {
 	f, d := e.program.formulas[0], e.device
 	for _, in := range f.inputs {
@@ -189,7 +189,7 @@ func (e *Evaluator) repeats(f *compiled) bool {
 	})
 }
 
-// isAfterMoment reports whether the moment is late for a reading. One without a time of its own follows whatever has
+// isAfterMoment reports whether a sample is later than the moment. A reading without its own time follows everything that
 // arrived before it, as it does in the history, even if a new leader's clock is up to a minute behind.
 func (e *Evaluator) isAfterMoment(s Sample) bool {
 	if e.at.Arrival {
@@ -291,8 +291,8 @@ func (e *Evaluator) maxAge(in *input, s Sample) int64 {
 	return s.defaultAge()
 }
 
-// isQueued reports whether the time since a sample shows only when messages arrived. After an outage, the first one
-// comes too late, and the others too soon. So does the next regular one, after those.
+// isQueued reports whether the time since a sample reflects only when messages arrived. After an outage, the first message
+// comes too late, and the others too soon. The next regular message after them also comes too soon.
 func (e *Evaluator) isQueued(in *input, s Sample) bool {
 	span := e.at.Time - s.Time
 	switch {
@@ -309,7 +309,7 @@ func (e *Evaluator) hasFailed(slot int) bool {
 	return slices.ContainsFunc(e.results, func(r Result) bool { return r.Channel == e.program.Channels[slot] && r.Gap.Cause != NoValue })
 }
 
-// lacking answers for an input without a value. A default never replaces one that is only unknown because the moment is late.
+// lacking returns the result for an input without a value. A default never replaces a value that is unknown only because the moment is late.
 func (e *Evaluator) lacking(in *input, cause Cause) (any, error) {
 	if in.Optional && cause != Late {
 		return jsonata.Nothing{}, nil

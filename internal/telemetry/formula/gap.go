@@ -28,7 +28,7 @@ const (
 type Gap struct {
 	Cause  Cause
 	Detail string // the input's name, or the error
-	// Expected says that it is nothing to count: the formula has chosen it, it follows from another, or the inputs have only just begun.
+	// Expected says that the gap is not counted: the formula chose it, it follows from another gap, or the inputs have only just begun.
 	Expected bool
 }
 

@@ -1,10 +1,10 @@
 // Package formula computes channels from a device's other channels and its metadata. It does no I/O.
 //
 // A moment is the readings of one event that have one time. A formula is computed at each moment that has one of
-// its inputs, and its value gets that time. Other inputs are the latest readings of their channels. If such a one is
-// missing, bad, stale or later than the moment, there is a gap instead.
+// its inputs, and its value gets that time. Other inputs are the latest readings of their channels. If one of these is
+// missing, bad, stale or later than the moment, the result is a gap.
 //
-// So all that is needed from the past is the latest readings of each channel, which the history has. There is no other
+// So the only past data needed is the latest readings of each channel, which the history has. There is no other
 // state to store, to replicate or to lose in a crash.
 package formula
 
@@ -27,7 +27,7 @@ const (
 	maxChannels = 128 // that its formulas read or compute
 )
 
-// missedReports is after how many of its stated intervals an input is stale. Dashboards call a device silent after as many.
+// missedReports is the number of stated intervals after which an input is stale. Dashboards use the same number to call a device silent.
 const missedReports = 4
 
 // A Program is the compiled formulas of one device type. It is not changed once it is made.
@@ -46,7 +46,7 @@ type compiled struct {
 	expression  *jsonata.Expression
 	output      int     // a slot
 	inputs      []input // as in expression.Inputs
-	triggers    []int   // the slots whose readings have it computed
+	triggers    []int   // the slots whose readings trigger the formula
 	looksBack   bool    // it has $previous or $since
 	statesAge   bool
 	accumulates bool  // it reads its own earlier value
@@ -232,7 +232,7 @@ func (p *Program) Watches(channel string) bool {
 	return isInput && len(FailureChannel(channel)) <= reading.MaxName
 }
 
-// maxAge returns after how many milliseconds an input with a meaning, which may be nil, is stale, unless nothing states that.
+// maxAge returns after how many milliseconds an input is stale. m may be nil. adapts is true if neither f nor m states a limit.
 func maxAge(f *reading.Formula, m *reading.Meaning) (_ int64, adapts bool) {
 	age, stated := f.Age()
 	switch {

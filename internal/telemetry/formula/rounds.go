@@ -8,14 +8,14 @@ import (
 
 // This file deals with inputs that come in separate messages.
 
-// RoundSpan is within how long the messages of one round follow each other.
+// RoundSpan is the time within which the messages of one round follow each other.
 const RoundSpan = 3 * time.Second
 
 // awaitsRound reports whether another input is about to follow, so that a value now would mix two rounds.
 //
-// That is expected of an input that came close to the present one last time, in a message of its own and at the same
-// rhythm, and has not come yet. With p1, p2 and p3 every minute, p1 waits for p2 and p3, p2 waits for p3, and p3 gives the value.
-// If it does not come, the caller must have the moment computed from the history, where Follows knows.
+// An input is expected if last time it came close to the present one, in its own message and at the same interval, and it has not come
+// yet. With p1, p2 and p3 every minute, p1 waits for p2 and p3, p2 waits for p3, and p3 gives the value.
+// If the input never comes, the caller must compute the moment from the history, where Follows can answer.
 func (e *Evaluator) awaitsRound(f *compiled) bool {
 	if f.statesAge || f.accumulates || e.present(f) == len(f.triggers) {
 		return false

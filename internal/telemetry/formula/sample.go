@@ -8,18 +8,18 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// Times that judge a channel whose type does not say how often it reports, in milliseconds.
+// Times, in milliseconds, for judging a channel whose type does not say how often it reports.
 const (
 	shortestAge = int64(20 * time.Minute / time.Millisecond)
 	// longestPause is the longest time between two readings that counts as a rhythm: an hour, and some delay.
 	longestPause = int64(65 * time.Minute / time.Millisecond)
 	// shortestSpan is the least time between two arrivals that says anything about their readings.
 	shortestSpan = 1000
-	// rhythmPauses is how many pauses it takes to show a rhythm. A device may send twice when it starts.
+	// rhythmPauses is how many pauses are needed to establish a rhythm. A device may send twice when it starts.
 	rhythmPauses = 3
 )
 
-// LongestDefaultAge is after how long such a channel's reading is stale at the latest.
+// LongestDefaultAge is the longest time after which such a channel's reading becomes stale.
 const LongestDefaultAge = time.Duration(longestPause) * time.Millisecond * 5 / 2
 
 // A Sample is one reading, with what is known of those before it. The zero Sample stands for none.
@@ -36,9 +36,9 @@ type Sample struct {
 	Order int64
 	// FailedAt, unless it is 0, is the time of a later reading that was bad.
 	FailedAt int64
-	// Pause is the last time of a second or more between two readings, and Usual follows those times slowly. They are 0 at first.
+	// Pause is the last pause of a second or more between two readings, and Usual follows those pauses slowly. They are 0 at first.
 	Pause, Usual int64
-	// Longest is the longest such time of late, and Pauses counts them up to rhythmPauses.
+	// Longest is the longest recent pause, and Pauses counts the pauses up to rhythmPauses.
 	Longest, Pauses int32
 }
 
@@ -58,7 +58,7 @@ func (s Sample) String() string {
 	return reading.Value{Number: s.Number, Residue: s.Residue, Text: s.Text}.String()
 }
 
-// FollowedBy returns the channel's next sample, with the rhythm so far. That may also be one that has only FailedAt.
+// FollowedBy returns the channel's next sample, with the rhythm so far. next may be a sample that has only FailedAt.
 func (s Sample) FollowedBy(next Sample) Sample {
 	if !next.Exists {
 		s.FailedAt = max(s.FailedAt, next.FailedAt)
@@ -82,7 +82,7 @@ func (s Sample) FollowedBy(next Sample) Sample {
 	}
 	next.Longest = max(int32(recent), s.Longest-s.Longest/10)
 	next.Pause, next.Usual = span, span
-	if s.Usual != 0 { // neither an outage nor the burst after it may pass for the rhythm
+	if s.Usual != 0 { // neither an outage nor the burst after it may be mistaken for the rhythm
 		next.Usual = min(max(span, s.Usual-s.Usual/20), 2*s.Usual)
 	}
 	return next
@@ -109,6 +109,6 @@ func (s Sample) isNewerThan(other Sample) bool {
 	return s.Exists && (!other.Exists || cmp.Or(cmp.Compare(s.Time, other.Time), cmp.Compare(s.Order, other.Order)) > 0)
 }
 
-// FailureChannel returns the channel that has a 1 for each bad reading of a formula's input. So the history knows of those
-// too, after a restart and for the past.
+// FailureChannel returns the channel that has a 1 for each bad reading of a formula's input. This way the history also
+// records bad readings, for use after a restart and for computing the past.
 func FailureChannel(input string) string { return input + ".failed" }

@@ -6,8 +6,8 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// IsTotal reports whether a program from CompileOne adds to its own previous value, as running hours do, and a moving average or
-// the highest value so far do not. It computes one moment after a very low and after a very high value, and compares the results.
+// IsTotal reports whether a program from CompileOne adds to its own previous value. Running hours do; a moving average or a running
+// maximum does not. It computes one moment after a very low and after a very high value, and compares the results.
 func (p *Program) IsTotal() bool {
 	if !p.Accumulates() {
 		return false

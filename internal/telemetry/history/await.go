@@ -68,7 +68,7 @@ func (in *intake) await(ctx context.Context) error {
 	}
 }
 
-// releaseWaiters lets the first n callers of AwaitDevices go on.
+// releaseWaiters unblocks the first n callers of AwaitDevices.
 func (in *intake) releaseWaiters(n int) {
 	for range n {
 		close(<-in.waiters)

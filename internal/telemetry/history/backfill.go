@@ -22,7 +22,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// backfillSlice is how long a backfill works before it stores its progress, and lets another have a turn.
+// backfillSlice is how long a backfill works before it stores its progress and yields to another.
 const backfillSlice = 500 * time.Millisecond
 
 // The states of a Backfill.
@@ -32,8 +32,8 @@ const (
 	BackfillFailed  = "failed"
 )
 
-// A Backfill computes a channel's past for all devices of its type. Its values are stored as imported ones are, and so raise no
-// alarms. It fills only the times that have no value, after emptying the channel if it is to replace them. So any part of it can be repeated.
+// A Backfill computes a channel's past for all devices of its type. Its values are stored like imported ones, and so raise no alarms.
+// It fills only the times that have no value; to replace values, it empties the channel first. So any part of it can be repeated.
 // For a running total, see prepareTotal.
 type Backfill struct {
 	Channel   string    `json:"channel"`
@@ -75,7 +75,7 @@ func readBackfills(ctx context.Context, from store.Viewer, where string, args ..
 	return store.List(ctx, from, scan, `SELECT org, type, progress FROM formula_backfill WHERE `+where, args...)
 }
 
-// mayBackfill checks a permission for the type, and the right to read all readings, which the counts are about.
+// mayBackfill checks a permission for the type. It also checks the right to read all readings, because the counts describe those.
 func (s *Service) mayBackfill(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission) error {
 	if err := s.Access.May(ctx, a, org, p, rbac.WholeOrg); err != nil {
 		return err
@@ -100,7 +100,7 @@ func (s *Service) Backfills(ctx context.Context, a iam.Actor, org auth.OrgID, ty
 	return all, err
 }
 
-// StartBackfill has a channel's past computed from some time on. If one is under way that reaches as far back, it returns that.
+// StartBackfill starts computing a channel's past from the time since. If a running backfill reaches as far back, it returns that one.
 func (s *Service) StartBackfill(ctx context.Context, a iam.Actor, org auth.OrgID, typ, channel string, since time.Time, replace bool) (Backfill, error) {
 	if err := s.mayBackfill(ctx, a, org, rbac.TypeWrite); err != nil {
 		return Backfill{}, err
@@ -119,7 +119,7 @@ func (s *Service) StartBackfill(ctx context.Context, a iam.Actor, org auth.OrgID
 	if err != nil {
 		return Backfill{}, err
 	}
-	// Of older periods the channel may have aggregates, which must not count a value twice.
+	// For older periods the channel may have aggregates, which must not count a value twice.
 	if oldest := job.Started.AddDate(0, 0, -int(set.Keep.Raw)); since.Before(oldest) {
 		job.Since = oldest
 		warning.From(ctx).Add(fmt.Sprintf("single readings are kept for %d days, so only those days are computed", set.Keep.Raw))
@@ -205,7 +205,7 @@ func (s *Service) backfillSome(ctx context.Context, org auth.OrgID) error {
 	}
 	if job.State != BackfillRunning {
 		s.historyChanged(org)
-		job.After, job.Device = "", "" // no id outlasts its device's erasure
+		job.After, job.Device = "", "" // no id may remain after its device is erased
 	}
 	progress, err := json.Marshal(job)
 	if err != nil {
@@ -259,7 +259,7 @@ func (s *Service) advanceDevice(ctx context.Context, job *backfillJob, p *formul
 	if err != nil {
 		return false, err
 	}
-	if !p.Accumulates() { // whose deleted values must all come again
+	if !p.Accumulates() { // not for a running total, whose deleted values must all be recomputed
 		x.suspectFailures()
 	}
 	if begins && job.Replace {
@@ -304,7 +304,7 @@ func (x *replay) emptyChannel(ctx context.Context) (days int64, err error) {
 	return 0, x.s.Store.Delete(ctx, x.org, tsdb.Name{Source: x.source, Channel: x.program.Channels[0]})
 }
 
-// add takes a result of a replay.
+// add processes one result of a replay.
 func (job *backfillJob) add(at tsdb.Reading, result formula.Result, stored []tsdb.Point) {
 	switch {
 	case hasResult(stored, result), result.Gap != nil && result.Gap.Cause == formula.Waiting:
@@ -315,7 +315,7 @@ func (job *backfillJob) add(at tsdb.Reading, result formula.Result, stored []tsd
 	case !result.Gap.Expected:
 		job.Gaps++
 		if job.Gap == "" && result.Gap.Cause == formula.Failed {
-			job.Gap = "the formula has failed" // its error may quote a reading, which must not outlast an erasure
+			job.Gap = "the formula has failed" // its error may quote a reading, which must not remain after an erasure
 		} else if job.Gap == "" {
 			job.Gap = result.Gap.Error()
 		}

@@ -16,10 +16,10 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// prepareTotal moves a job to where a device's running total is to be computed anew, and deletes its values from there on.
+// prepareTotal moves a job to the time from which a device's running total must be recomputed, and deletes its values from there on.
 //
-// That is after the last value which the formula has not given, so the total goes on from an import or an earlier formula,
-// and only values that can be computed again are deleted. It can be repeated, since those are just more that are missing.
+// That time is after the last value that did not come from the formula. So the total continues from an import or an earlier formula,
+// and only values that can be recomputed are deleted. It is safe to repeat, because deleted values simply count as missing.
 func (s *Service) prepareTotal(ctx context.Context, job *backfillJob, p *formula.Program, source string) error {
 	x, err := s.newReplay(ctx, job.org, source, p, job.From, afterAllReadings())
 	if err != nil {
@@ -53,7 +53,7 @@ func (s *Service) prepareTotal(ctx context.Context, job *backfillJob, p *formula
 // previewTime bounds the work of a ReplacePreview.
 const previewTime = 5 * time.Second
 
-// A ReplacePreview says what a backfill with Replace would delete.
+// A ReplacePreview counts the values that a backfill with Replace would delete.
 type ReplacePreview struct {
 	Values  int64 `json:"values"`
 	Devices int64 `json:"devices" doc:"How many have such values."`

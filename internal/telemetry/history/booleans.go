@@ -21,7 +21,7 @@ const (
 	booleanUnit = "\x00boolean"
 
 	maxBooleans = 2000 // channels of an organisation
-	// storeBooleanEvery brings back a row that was lost with its type, or in a restore.
+	// storeBooleanEvery is how often a row is stored again, in case it was lost with its type or in a restore.
 	storeBooleanEvery = time.Hour
 )
 

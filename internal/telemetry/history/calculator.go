@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	// maxCachedSamples bounds the calculators of one organisation together, at about 80 bytes each.
+	// maxCachedSamples limits the samples in all calculators of one organisation. A sample needs about 80 bytes.
 	maxCachedSamples = 1_000_000
 	deviceOverhead   = 3 // in samples
-	// freeSteps is what the formulas of a moment may cost before the recorder rests for them.
+	// freeSteps is how many steps the formulas of a moment may use before the recorder pauses to make up for them.
 	freeSteps = 200
 	// restFactor keeps costly formulas to a quarter of one processor.
 	restFactor = 3
@@ -29,9 +29,9 @@ const (
 // A calculator adds the computed readings to a batch. They are judged and committed with their inputs and the queue's
 // position, so they too are recorded exactly once.
 //
-// It caches the latest readings of the devices whose events do not have all inputs. The cache must equal what the
-// history has once the batches so far are stored. So it is dropped when a batch fails, when the meanings are renewed, which
-// every other change of the history causes, and one device at a time when it is full.
+// It caches the latest readings of the devices whose events do not have all inputs. The cache must equal the history once the
+// batches so far are stored. So it is dropped when a batch fails, and when the meanings are reloaded, which every other change
+// of the history triggers. When the cache is full, devices are evicted one at a time.
 type calculator struct {
 	programs  programs
 	rounds    openRounds
@@ -54,7 +54,7 @@ type calculatedEvent struct {
 	key      string // in calculator.devices
 }
 
-// A calculatorHost is where a calculator gets what a batch does not have.
+// A calculatorHost gives a calculator the data that a batch does not have.
 type calculatorHost interface {
 	readInputs(context.Context, []inputRequest) ([]deviceInputs, error)
 	progress(context.Context) (tsdb.Progress, error)
@@ -192,7 +192,7 @@ func (c *calculator) needsLatest(e calculatedEvent) bool {
 	return false
 }
 
-// load fetches what the events need and the cache lacks, as it is before the batch.
+// load fetches the data that the events need and the cache lacks, as of before the batch.
 func (c *calculator) load(ctx context.Context, host calculatorHost) error {
 	version := host.registryVersion()
 	var requests []inputRequest
@@ -283,7 +283,7 @@ func computedReading(r tsdb.Reading, result formula.Result) tsdb.Reading {
 	return r
 }
 
-// gapCounts has the index in batch.problems for each source, channel and cause.
+// gapCounts maps each source, channel and cause to its index in batch.problems.
 type gapCounts map[[3]string]int
 
 func (g gapCounts) add(b *batch, source string, result formula.Result) {

@@ -25,8 +25,8 @@ type SourceCapacity struct {
 	Stated    []readingfile.Statement // about the named channels
 }
 
-// Capacity tells whoever may import how many channels an import would add to each source,
-// and how many more the organisation may have. It stores and reserves nothing.
+// Capacity returns how many channels an import would add to each source, and how many more the
+// organisation may have. The caller must be allowed to import. It stores and reserves nothing.
 func (s *Service) Capacity(
 	ctx context.Context, a iam.Actor, org auth.OrgID, wanted []SourceChannels,
 ) (sources []SourceCapacity, available int, err error) {
@@ -108,7 +108,7 @@ func (x statements) of(ctx context.Context, source string, w SourceChannels, pre
 	return all, nil
 }
 
-// channelFor returns the channel energy for the title "energy [Wh]", if the source has only that one, and the file has no other for it.
+// channelFor maps a title such as "energy [Wh]" to the channel energy, if the source has only that channel and no other column is for it.
 func channelFor(title string, titles []string, present []tsdb.Name) string {
 	has := func(channel string) bool {
 		_, found := slices.BinarySearchFunc(present, channel, compareChannel)

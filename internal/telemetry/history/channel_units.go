@@ -14,7 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// ChannelUnits tells the units that one channel has on many devices, by the rules of Reader.Displays.
+// ChannelUnits gives the units that one channel has on many devices, by the rules of Reader.Displays.
 type ChannelUnits struct {
 	r        *Reader
 	channel  string
@@ -47,7 +47,7 @@ func (u *ChannelUnits) MeaningOf(source string) *reading.Meaning {
 	return u.ofType[u.typeOf(source)].Meaning
 }
 
-// typeOf returns "" for a topic.
+// typeOf returns the type of a device, or "" for a topic.
 func (u *ChannelUnits) typeOf(source string) string {
 	if !u.r.Table.IsDevice(source) {
 		return ""

@@ -26,8 +26,8 @@ type PeriodDeletion struct {
 	DryRun       bool
 }
 
-// DeletePeriod deletes readings, and returns how many. Aggregates and computed channels follow.
-// What cannot be corrected is named in a warning. A dry run counts expired readings by whole aggregates.
+// DeletePeriod deletes readings, and returns how many. Aggregates and computed channels are updated to match.
+// A warning names any that cannot be corrected. A dry run counts expired readings by whole aggregates.
 func (s *Service) DeletePeriod(ctx context.Context, a iam.Actor, org auth.OrgID, d PeriodDeletion) (int64, error) {
 	if err := s.mayManage(ctx, a, org); err != nil {
 		return 0, err
@@ -108,11 +108,11 @@ func (c Channel) countReadings(ctx context.Context, p tsdb.Span) (n int64, err e
 	return n, err
 }
 
-// correct carries out corrections of one source, which the caller has authorised and audited. It returns the number of
-// readings that are gone. The organisation's events wait meanwhile if the source has formulas that must follow.
+// correct applies corrections of one source, which the caller has authorised and audited. It returns the number of
+// readings removed. If the source has formulas that must be recomputed, the organisation's events wait meanwhile.
 func (s *Service) correct(ctx context.Context, org auth.OrgID, all []tsdb.Correction) (gone int64, err error) {
 	ctx = iam.ForOrg(ctx, org)
-	defer s.DB.Changes().Announce(store.Change{Org: string(org), Kind: store.Audited}) // its record came too early for open dashboards
+	defer s.DB.Changes().Announce(store.Change{Org: string(org), Kind: store.Audited}) // the audit record was announced too early for open dashboards
 	defer s.holdBackfill(org)()
 	apply := func() error {
 		for _, c := range all {
@@ -148,7 +148,7 @@ func warnOfKept(ctx context.Context, name tsdb.Name, kept []tsdb.Span) {
 func formatMillis(at int64) string { return time.UnixMilli(at).UTC().Format(time.RFC3339Nano) }
 
 // formulasReading returns the formulas that read corrected channels, directly or not, each after those that it reads.
-// A channel that is corrected itself keeps what its owner has stated.
+// A computed channel that is corrected itself keeps the values that its owner has stated.
 func (s *Service) formulasReading(ctx context.Context, org auth.OrgID, all []tsdb.Correction) (readers []*formula.Program, err error) {
 	meanings, err := s.Meanings(ctx, org)
 	if err != nil {
@@ -174,8 +174,8 @@ func (s *Service) formulasReading(ctx context.Context, org auth.OrgID, all []tsd
 	return readers, nil
 }
 
-// correctWithFormulas deletes the computed values that the old readings explain, calls apply, and computes them anew.
-// The period is noted as a late one first, so that the job for those finishes the work after a crash.
+// correctWithFormulas deletes the computed values that follow from the old readings, calls apply, and recomputes them.
+// It first records the period as a late period, so that the job for late readings finishes the work after a crash.
 func (s *Service) correctWithFormulas(ctx context.Context, org auth.OrgID, all []tsdb.Correction, readers []*formula.Program, apply func() error) error {
 	set, err := s.SettingsOf(ctx, org)
 	if err != nil {
@@ -233,7 +233,7 @@ func (x *lateComputation) affectedUntil(p *formula.Program, earlier []*formula.P
 	return x.filledUntil()
 }
 
-// selectOutdated returns the formulas whose values can follow a correction, and warns of the others. It limits x to those, and to single readings.
+// selectOutdated returns the formulas that can be recomputed after a correction, and warns of the others. It limits x to them, and to single readings.
 func (x *lateComputation) selectOutdated(ctx context.Context, readers []*formula.Program) (outdated []*formula.Program, err error) {
 	warn := func(p *formula.Program, why string) {
 		warning.From(ctx).Add("the computed channel " + reading.QuoteChannel(p.Channels[0]) + " of " + x.Source + " " + why)

@@ -18,10 +18,10 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb/partitioned"
 )
 
-// workerPatience is how long control waits for a worker to take new settings. Then it ends the link.
+// workerPatience is how long control waits for a worker to apply new settings. After that it closes the link.
 const workerPatience = 10 * time.Second
 
-// Leaders is how control has the leaders of partitions record.
+// Leaders holds the dependencies that control needs to let partition leaders record readings.
 type Leaders struct {
 	// Store is the same as Config.Store.
 	Store *partitioned.Database
@@ -31,7 +31,7 @@ type Leaders struct {
 	Lend func(auth.OrgID, *rpc.Mux) Lender
 }
 
-// A delegate is what control knows of the successive workers on the leaders of one partition.
+// A delegate holds control's state for the successive workers on the leaders of one partition.
 type delegate struct {
 	r         *recorder
 	partition int
@@ -66,7 +66,7 @@ func (r *recorder) startRemote(ctx context.Context) error {
 	return r.startWorkers(ctx)
 }
 
-// configureRemote returns when no worker is in a batch that began before the call, or with other settings.
+// configureRemote returns once no worker is in a batch that began before the call, or that uses other settings.
 func (r *recorder) configureRemote() {
 	ctx, cancel := context.WithTimeout(context.Background(), workerPatience)
 	defer cancel()
@@ -104,7 +104,7 @@ func (d *delegate) flush() error {
 	return err
 }
 
-// bind gives a worker a grant for the history's stores, and lends it the watches of the alarms. The fence takes both back.
+// bind gives a worker a grant for the history's stores, and lends it the watches of the alarms. The returned fence revokes both.
 func (d *delegate) bind(mux *worklink.Mux) (fence func()) {
 	r, m := d.r, &mux.RPC
 	l := &workerLink{delegate: d, lender: r.s.Leaders.Lend(r.org, m), registrar: r.s.Mapper.Registrar()}
@@ -133,7 +133,7 @@ func (l *workerLink) noteProgress(p Progress) {
 	l.tracker.through.Store(min(p.Through, time.Now().UnixMilli()))
 }
 
-// noteSince dates the end of a gap by control's clock. By another, the alarms could count the gap as silence.
+// noteSince records the end of a gap by control's clock. With another clock, the alarms could count the gap as silence.
 func (l *workerLink) noteSince(since int64) {
 	if l.since.Swap(since) != since {
 		l.tracker.since.Store(time.Now().UnixMilli())

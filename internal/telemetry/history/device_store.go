@@ -13,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// A deviceStore keeps the readings of devices apart that had the same id. All readers and writers
+// A deviceStore separates the readings of devices that had the same id. All readers and writers
 // of the history go through it.
 //
 // The first device with an id is stored as TYPE:ID, and each later one as TYPE:ID#N, where N is
@@ -42,7 +42,7 @@ func storedName(lineages *devices.Lineages, name string) (stored string, erased 
 
 func successorName(t records.Tombstone) string { return fmt.Sprintf("%s#%d", t.Source, t.Deleted) }
 
-// shownName reverses storedName. It reports false for what nobody may see.
+// shownName reverses storedName. It reports false for a name that nobody may see.
 // Only successorName puts a "#" into a name: neither a topic nor an id can have one.
 func shownName(lineages *devices.Lineages, stored string) (string, bool) {
 	source, _, _ := strings.Cut(stored, "#")

@@ -21,11 +21,11 @@ const (
 	maxStates   = 16
 )
 
-// significantDigits are shown of a fraction whose channel sets no decimals.
+// significantDigits is how many digits of a fraction are shown if its channel sets no decimals.
 const significantDigits = 5
 
-// A Display says how a channel is shown to people, which never changes what is stored or exported,
-// and what its values mean, which does. Its JSON form is stored.
+// A Display says how a channel is shown to people, and what its values mean. Only the meaning
+// affects the stored or exported values. Its JSON form is stored.
 type Display struct {
 	Label    string            `json:"label,omitempty"`
 	Unit     string            `json:"unit,omitempty"`
@@ -144,13 +144,13 @@ func groupDigits(number string) string {
 	return number
 }
 
-// unitsInNames are the units that the last word of a channel's name can tell.
+// unitsInNames are the units that can be inferred from the last word of a channel's name.
 var unitsInNames = map[string]string{
 	"celsius": "°C", "fahrenheit": "°F", "percent": "%", "bytes": "B", "watts": "W", "volts": "V",
 	"kwh": "kWh", "kw": "kW", "hpa": "hPa", "ppm": "ppm", "dbm": "dBm",
 }
 
-// unitInName returns the unit that a channel's name tells, as "motor.celsius" does, or "".
+// unitInName returns the unit that a channel's name implies, as in "motor.celsius", or "".
 func unitInName(channel string) string {
 	if strings.HasSuffix(channel, "bytes_per_second") {
 		return "B/s"
@@ -194,7 +194,7 @@ func ParseStates(text string) (map[string]string, error) {
 	return states, nil
 }
 
-// FormatStates writes what ParseStates reads.
+// FormatStates writes states in the form that ParseStates reads.
 func FormatStates(states map[string]string) string {
 	var pairs []string
 	for _, value := range slices.Sorted(maps.Keys(states)) {

@@ -22,7 +22,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// TypeDisplays returns what a device type sets for its channels, by channel.
+// TypeDisplays returns a device type's display settings, by channel.
 func (s *Service) TypeDisplays(ctx context.Context, a iam.Actor, org auth.OrgID, typ string) (map[string]Display, error) {
 	if err := s.Access.May(ctx, a, org, rbac.TypeRead, rbac.Shared); err != nil {
 		return nil, err
@@ -41,8 +41,8 @@ func (s *Service) SetTypeDisplays(ctx context.Context, a iam.Actor, org auth.Org
 	return s.SetTypeDisplaysWithPast(ctx, a, org, typ, displays, PastStatement{})
 }
 
-// SetTypeDisplaysWithPast is SetTypeDisplays with a statement about those readings of the channels that are from before a change of unit.
-// Asking for their conversion takes the right to delete them.
+// SetTypeDisplaysWithPast is SetTypeDisplays with a statement about the channels' readings from before a change of unit.
+// Converting those readings needs the right to delete them.
 func (s *Service) SetTypeDisplaysWithPast(
 	ctx context.Context, a iam.Actor, org auth.OrgID, typ string, displays map[string]Display, stated PastStatement,
 ) error {
@@ -201,8 +201,8 @@ func displayOf(ofType map[string]Display, channel string) Display {
 	return d
 }
 
-// declared returns what the types of the channels' devices set, with the unit that events
-// have named where the type sets none.
+// declared returns the displays that the types of the channels' devices set. Where a type sets
+// no unit, it uses the unit that events have named.
 func (r *Reader) declared(ctx context.Context, channels []Channel) (map[tsdb.Name]Display, error) {
 	all := make(map[tsdb.Name]Display, len(channels))
 	ofType := map[string]map[string]Display{}
@@ -239,8 +239,8 @@ func (r *Reader) declared(ctx context.Context, channels []Channel) (map[tsdb.Nam
 	return all, err
 }
 
-// Displays returns how to show each of the channels. The label is the channel's name unless
-// its type sets one. The unit is the type's, else the events', else the one that the name tells.
+// Displays returns how to show each of the channels. The label is the channel's name unless its type
+// sets one. The unit comes from the type, or else from the events, or else from the channel's name.
 func (r *Reader) Displays(ctx context.Context, channels ...Channel) (map[tsdb.Name]Display, error) {
 	all, err := r.declared(ctx, channels)
 	for name, d := range all {

@@ -53,8 +53,8 @@ func (s *Service) Erase(ctx context.Context, org auth.OrgID, all []records.Tombs
 	return s.Store.Flush(ctx, org) // the journal has their latest readings too
 }
 
-// forget waits for the recorder's current batches, which may have begun before the erasure, and
-// drops what the recorder has yet to write about the devices. The session and its buffer stay.
+// forget waits for the recorder's current batches, which may have begun before the erasure, and drops
+// the recorder's unwritten data about the devices. The session and its buffer stay.
 func (s *Service) forget(org auth.OrgID, all []records.Tombstone) {
 	s.following.Lock()
 	defer s.following.Unlock()
@@ -112,7 +112,7 @@ func (r *Reader) formerDevice(ctx context.Context, name string) (string, error) 
 	return name, nil
 }
 
-// MakePortable gives the channels of deleted devices their former names, which another server takes for what they are.
+// MakePortable gives the channels of deleted devices their former names, which another server recognises as such.
 func (r *Reader) MakePortable(ctx context.Context, channels []Channel) error {
 	lineages, err := r.s.Devices.Lineages(ctx, r.org)
 	if err != nil {

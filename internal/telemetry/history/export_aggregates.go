@@ -21,8 +21,8 @@ var aggregateTitles = []string{
 
 var errFound = errors.New("found")
 
-// WriteAggregatesCSV writes what WriteCSV cannot: the aggregates that remain of expired readings, each
-// as fine as it is stored. A channel's end at its first reading, or at expiry if that is later.
+// WriteAggregatesCSV writes the aggregates of expired readings, which WriteCSV cannot write, each at its stored
+// resolution. A channel's aggregates end at its first reading, or at expiry if that is later.
 func (x Export) WriteAggregatesCSV(ctx context.Context, w io.Writer, expiry time.Time) error {
 	out := csv.NewWriter(w)
 	_ = out.Write(aggregateTitles) // Error reports it
@@ -67,7 +67,7 @@ func (x Export) eachAggregate(v tsdb.View, expiry time.Time, fn func(tsdb.Point)
 	if err != nil && !errors.Is(err, errFound) {
 		return err
 	}
-	// A window of this length cannot have more, so no answer is cut short.
+	// A window of this length has at most aggregatesAtOnce aggregates, so no answer is cut short.
 	const window = aggregatesAtOnce * time.Minute
 	grid := tsdb.Grid{Step: time.Minute.Milliseconds(), Traced: true}
 	for from < to {

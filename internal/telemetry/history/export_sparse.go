@@ -48,7 +48,7 @@ func sparseBetween(v tsdb.View, from, to int64) (all []tsdb.Point, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	// A trace takes a day's finest data, so only the stretches of sparse days are read again.
+	// A trace needs a day's finest data, so only the runs of sparse days are read again.
 	for len(days) > 0 {
 		n := slices.IndexFunc(days, func(p tsdb.Point) bool { return p.Count > sparseReadings })
 		if n < 0 {
@@ -68,7 +68,7 @@ func sparseBetween(v tsdb.View, from, to int64) (all []tsdb.Point, _ error) {
 	return slices.DeleteFunc(all, func(p tsdb.Point) bool { return p.Time < from || p.Time >= to }), nil
 }
 
-// sparseReadingsOf returns all numbers of a day's traced aggregate, or nil if that does not tell them exactly.
+// sparseReadingsOf returns all numbers of a day's traced aggregate, or nil if they cannot be recovered exactly.
 func sparseReadingsOf(day tsdb.Point) []tsdb.Point {
 	const exactIntegers = 1 << 53 // an aggregate rounds longer ones
 	t := day.Trace

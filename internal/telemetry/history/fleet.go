@@ -10,16 +10,16 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// A Fleet is some sources that a caller may read, for queries by channel name. These stream, in no
-// particular order of sources, and their callbacks must not keep the slices.
+// A Fleet is a set of sources that a caller may read, for queries by channel name. The queries stream
+// the sources in no particular order, and their callbacks must not keep the slices.
 type Fleet struct {
 	r   *Reader
 	has func(source string) bool // nil: all
 	few []tsdb.Name              // unless nil, all its channels, which are read one by one
 }
 
-// Fleet returns the devices within reach that a selector chooses. For a caller who may read everything,
-// the zero selector also has topics and deleted devices, and neither it nor a mere type reads the registry's devices.
+// Fleet returns the devices within reach that a selector chooses. For a caller who may read everything, the zero selector
+// also includes topics and deleted devices, and the registry's devices are not read for the zero selector or for a plain type.
 func (r *Reader) Fleet(ctx context.Context, s selector.Selector) (Fleet, error) {
 	if r.All() == nil && s.IsZero() {
 		return Fleet{r: r}, nil
@@ -142,8 +142,8 @@ func (f Fleet) EachNamed(ctx context.Context, channel string, fn func(Channel) e
 	return nil
 }
 
-// Candidates returns the channel names that the fleet may have, each with the most sources that it may have.
-// They are for planning a query, and must not be shown: they can include what is out of reach.
+// Candidates returns the channel names that the fleet may have, each with an upper bound on its sources.
+// They are for planning a query, and must not be shown: they can include channels that are out of reach.
 func (f Fleet) Candidates(ctx context.Context) ([]tsdb.ChannelName, error) {
 	if f.few != nil {
 		return tsdb.ChannelNamesOf(f.few), nil
@@ -187,7 +187,7 @@ func (f Fleet) hasChannel(ctx context.Context, channel string) (bool, error) {
 	return false, err
 }
 
-// First returns the first n channels, by source and name, that match accepts or, if it is nil, of all.
+// First returns the first n channels, by source and name, that match accepts. A nil match accepts all.
 // Its memory depends on n alone.
 func (f Fleet) First(ctx context.Context, n int, match func(Channel) bool) ([]Channel, error) {
 	var first []Channel
@@ -211,7 +211,7 @@ func (f Fleet) First(ctx context.Context, n int, match func(Channel) bool) ([]Ch
 	return first, err
 }
 
-// FirstChannels returns the first n of what Channels returns.
+// FirstChannels returns the first n results of Channels.
 func (r *Reader) FirstChannels(ctx context.Context, source string, n int) ([]Channel, error) {
 	if source != "" {
 		all, err := r.Channels(ctx, source)

@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// FewSources is up to how many sources are better looked up one by one than found among all others.
+// FewSources is the largest number of sources for which single lookups are faster than a scan of all sources.
 const FewSources = 500
 
 // Only returns the part of the fleet that is among some sources. Its queries read no other source.

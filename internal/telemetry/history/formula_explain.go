@@ -13,11 +13,11 @@ import (
 // maxEarlierStates bounds the states that an explainer tries for one value.
 const maxEarlierStates = 1000
 
-// An explainer tells the stored values that today's formula has given from those of an import, of another formula or of other
-// metadata. Only the former may be deleted unasked, since only they can be computed again.
+// An explainer separates the stored values that the current formula produced from those of an import, another formula or other
+// metadata. Only the former may be deleted without asking, since only they can be computed again.
 //
-// A value is explained if the formula gives it from the stored value before it, and the inputs as they were at some time since
-// that one: readings in between may have come late. The first one after an unexplained value may also have begun from nothing.
+// A value is explained if the formula produces it from the previous stored value, and from the inputs at some time since that value:
+// readings in between may have come late. The first value after an unexplained one may also have started with no previous value.
 type explainer struct {
 	x         *replay
 	states    [][]formula.Sample // the latest readings after each moment since the last stored value
@@ -43,7 +43,7 @@ func (x *replay) explain(ctx context.Context) (*explainer, error) {
 	return e, nil
 }
 
-// take judges the result of a moment, and has the replay go on from the stored value.
+// take checks the result of a moment, and makes the replay continue from the stored value.
 func (e *explainer) take(at tsdb.Reading, result formula.Result, stored []tsdb.Point) {
 	if len(e.explained) > 0 {
 		stored = slices.DeleteFunc(slices.Clone(stored), func(p tsdb.Point) bool { return slices.Contains(e.explained, p) })
@@ -76,7 +76,7 @@ func (e *explainer) noteWrong(at int64) {
 	}
 }
 
-// pass takes a stored value whose time is over. If no moment has explained it, the formula goes on from it.
+// pass handles a stored value whose time is over. If no moment has explained it, the formula continues from it.
 func (e *explainer) pass(p tsdb.Point) {
 	if i := slices.Index(e.explained, p); i >= 0 {
 		e.explained = slices.Delete(e.explained, i, i+1)

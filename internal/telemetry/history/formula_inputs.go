@@ -22,7 +22,7 @@ const (
 	parallelReads = 4   // which hide the round trips of a cluster
 )
 
-// An inputRequest asks for what formulas need to know of a device.
+// An inputRequest asks for the data that formulas need about a device.
 type inputRequest struct {
 	Source   string
 	Channels []string
@@ -142,7 +142,7 @@ func (w deviceWatcher) OrgChanged(org auth.OrgID) {
 	}
 }
 
-// historyChanged has calculators read the latest readings again, after a change that did not come from them.
+// historyChanged makes calculators read the latest readings again, after a change that did not come from them.
 func (s *Service) historyChanged(org auth.OrgID) { s.meanings.Delete(org) }
 
 // Inputs returns those channels of a device that the formula of one of its channels reads, and that formula.

@@ -24,7 +24,7 @@ type replay struct {
 	program   *formula.Program // from formula.CompileOne
 	device    formula.Device
 	evaluator formula.Evaluator
-	from, to  int64 // what is left to do, in Unix milliseconds
+	from, to  int64 // the remaining period, in Unix milliseconds
 
 	channels []string       // those of the program, and then the failures of its inputs
 	moment   []tsdb.Reading // that is being computed
@@ -62,7 +62,7 @@ func (x *replay) read(ctx context.Context, slot int, fn func(tsdb.View) error) e
 	return err
 }
 
-// findBefore looks for the last reading before the period. The history does not keep which readings had a time of their own, so the last event tells.
+// findBefore finds the last reading before the period. The history does not store which readings had their own time, so the last event decides that.
 func (x *replay) findBefore(v tsdb.View, slot int) error {
 	sample, err := sampleBefore(v, x.from)
 	sample.Order = 0 // the moments of a replay have no arrival

@@ -12,8 +12,8 @@ import (
 // maxRoundRetries ends the retries after about an hour, since a recorder that has stopped never takes the periods.
 const maxRoundRetries = int(time.Hour / (formula.RoundSpan / 3))
 
-// openRounds has the moments whose formulas wait for the rest of a round. Nearly all get it at once. The others are passed
-// to the job for late readings, which computes them from the history. After a crash in between they stay gaps.
+// openRounds tracks the moments whose formulas wait for the rest of a round. Nearly all rounds complete at once. The others are
+// passed to the job for late readings, which computes them from the history. If the server crashes before that, they stay gaps.
 type openRounds struct {
 	mu       sync.Mutex
 	waiting  map[tsdb.Name]openRound // by computed channel
@@ -27,7 +27,7 @@ type openRound struct {
 	began time.Time
 }
 
-// note takes the result of a moment: a wait, or else the end of one.
+// note records the result of a moment: it starts a wait, or ends one.
 func (o *openRounds) note(name tsdb.Name, at int64, waits bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -54,7 +54,7 @@ func (o *openRounds) miss(name tsdb.Name, round openRound) {
 	delete(o.waiting, name)
 }
 
-// watch has the rounds that stay open passed to a host.
+// watch arranges for the rounds that stay open to be passed to a host.
 func (o *openRounds) watch(host calculatorHost) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -80,7 +80,7 @@ func (o *openRounds) passOverdue(host calculatorHost) {
 	o.watch(host)
 }
 
-// settle keeps the periods that a host did not take, such as on a full disk, for the next pass.
+// settle keeps the periods that a host did not accept, for example on a full disk, for the next pass.
 func (o *openRounds) settle(passed latePeriods, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

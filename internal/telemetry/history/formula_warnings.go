@@ -18,7 +18,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// warnOfAmounts tells the owner of running totals that leave open which messages they count.
+// warnOfAmounts warns the owner about running totals for which it is unclear which messages they count.
 func warnOfAmounts(ctx context.Context, displays map[string]Display, channels []string) {
 	for _, channel := range channels {
 		p, err := formula.CompileOne(meaningsOf(displays), channel)
@@ -80,7 +80,7 @@ func (s *Service) warnOfReaders(ctx context.Context, org auth.OrgID, before, aft
 // scalesUnits finds a factor in a formula that may convert between units.
 var scalesUnits = regexp.MustCompile(`[*/] *(?:10{2,}|0\.00*1|1e-?\d+|60|3600)\b|\b(?:10{2,}|0\.00*1|1e-?\d+|60|3600) *\*`)
 
-// warnOfUnits tells the owner of a formula whose inputs measure the same in different units, by their type or on some devices.
+// warnOfUnits warns the owner about a formula whose inputs measure one quantity in different units, by their type or on some devices.
 func (r *Reader) warnOfUnits(ctx context.Context, sources []string, displays map[string]Display, channel string) {
 	p, err := formula.CompileOne(meaningsOf(displays), channel)
 	if err != nil {
@@ -110,7 +110,7 @@ func (r *Reader) warnOfUnits(ctx context.Context, sources []string, displays map
 	}
 }
 
-// unitCure says how a formula gets an input from one unit into another, or "" if it need not or seems to do so.
+// unitCure says how to convert an input between two units in a formula. It returns "" if that is not needed or seems to be done already.
 func unitCure(text, input, from, to string) string {
 	factor, related := readingfile.UnitFactor(from, to)
 	isPair := func(a, b string) bool { return readingfile.SameUnit(from, a) && readingfile.SameUnit(to, b) }

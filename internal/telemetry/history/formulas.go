@@ -62,7 +62,7 @@ func checkFormulas(before, after map[string]Display, channels []string, allowed 
 	return changed, nil
 }
 
-// A typeSample is what some devices of a type have.
+// A typeSample holds data from some devices of a type.
 type typeSample struct {
 	channels []string
 	metadata []string // as JSON
@@ -89,7 +89,7 @@ func (s *Service) sampleOf(ctx context.Context, org auth.OrgID, sources []string
 	return x, nil
 }
 
-// warnOfFormulas tells the caller of names that seem wrong, after a change of some formulas. They may be right for devices to come.
+// warnOfFormulas warns the caller about names that seem wrong, after some formulas have changed. The names may be right for future devices.
 func (s *Service) warnOfFormulas(ctx context.Context, a iam.Actor, org auth.OrgID, typ string, before, after map[string]Display, changed []string) {
 	defer warnOfAmounts(ctx, after, changed)
 	reader, err := s.Reader(ctx, a, org)
@@ -197,7 +197,7 @@ func (x typeSample) metadataNames() (names []string) {
 	return slices.Compact(names)
 }
 
-// A FormulaTrial is what a formula makes of a device's latest readings.
+// A FormulaTrial is the result of a formula on a device's latest readings.
 type FormulaTrial struct {
 	Device string       `json:"device"`
 	Inputs []string     `json:"inputs" doc:"The channels and the metadata that the formula reads."`
@@ -215,7 +215,7 @@ type FormulaRow struct {
 }
 
 // TryFormula computes a formula on a device's latest readings, and stores nothing.
-// Since a formula can read anything of the device, that takes the right to read the device and its events.
+// A formula can read any data of the device, so this needs the right to read the device and its events.
 func (s *Service) TryFormula(
 	ctx context.Context, a iam.Actor, org auth.OrgID, typ, channel string, f reading.Formula, device string,
 ) (x FormulaTrial, err error) {

@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// This file has what a Reader knows of devices that were handed over. tenure_store.go applies it to the readings.
+// This file holds a Reader's view of devices that were handed over. tenure_store.go applies it to the readings.
 
 // store returns the history as the caller sees it.
 func (r *Reader) store() tsdb.Database { return r.s.storeFor(r.viewer) }
@@ -42,12 +42,12 @@ func (r *Reader) choosing(groups []string) *Reader {
 	return chosen
 }
 
-// Tenures tells which periods the caller sees.
+// Tenures returns the periods that the caller sees.
 func (r *Reader) Tenures(ctx context.Context) (devices.Tenures, error) {
 	return r.s.Devices.Tenures(ctx, r.org, r.viewer)
 }
 
-// Tenures tells which periods the fleet has.
+// Tenures returns the periods that the fleet has.
 func (f Fleet) Tenures(ctx context.Context) (devices.Tenures, error) { return f.r.Tenures(ctx) }
 
 // Undivided returns the fleet with the readings of all customers. It is for counters, whose readings on both sides of a
@@ -90,7 +90,7 @@ func (r *Reader) checkOwnTimes(ctx context.Context, readings []tsdb.Reading) err
 	return nil
 }
 
-// hasReadings returns the devices.HasReadings of a store. In doubt it says yes, which costs only a warning.
+// hasReadings returns the devices.HasReadings of a store. In doubt it reports true, which costs only a warning.
 func hasReadings(db tsdb.Database) devices.HasReadings {
 	return func(ctx context.Context, org auth.OrgID, source string) bool {
 		if source == "" {

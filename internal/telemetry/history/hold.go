@@ -24,7 +24,7 @@ func (s *Service) locksOf(org auth.OrgID) *orgLocks {
 	return locks.(*orgLocks)
 }
 
-// holdBackfill waits for the current slice, which may have read what is about to be deleted or replaced. No other begins until release.
+// holdBackfill waits for the current backfill slice, which may have read data that is about to change. No other slice begins until release.
 func (s *Service) holdBackfill(org auth.OrgID) (release func()) {
 	lock := &s.locksOf(org).backfill
 	lock.Lock()

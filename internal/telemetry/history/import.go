@@ -32,7 +32,7 @@ import (
 // importLifetime is how long after its audit record an import may add readings.
 const importLifetime = 24 * time.Hour
 
-// An ImportScope is what the audit record of an import covers. Its batches must stay within it.
+// An ImportScope is the scope that the audit record of an import covers. Its batches must stay within it.
 type ImportScope struct {
 	File        string   // a name for the record
 	Sources     []string // none: all that the caller may publish for
@@ -41,7 +41,7 @@ type ImportScope struct {
 	OnConflict  OnConflict
 }
 
-// importer admits whoever may publish the organisation's events, for the devices that right covers.
+// importer admits a caller who may publish the organisation's events, for the devices that this right covers.
 func (s *Service) importer(ctx context.Context, a iam.Actor, org auth.OrgID) (*Reader, error) {
 	return s.reader(ctx, a, org, rbac.EventPublish, rbac.CommandPublish)
 }
@@ -88,7 +88,7 @@ func (s *Service) StartImport(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	return id, expires, err
 }
 
-// mayResolve checks the right to replace readings, which is that to delete them.
+// mayResolve checks the right to replace readings, which is the same as the right to delete them.
 func (s *Service) mayResolve(ctx context.Context, a iam.Actor, org auth.OrgID, how OnConflict) error {
 	if how != ReplaceValue {
 		return nil
@@ -268,13 +268,13 @@ func (r *Reader) resolve(ctx context.Context, rows []reading.Row) ([]tsdb.Readin
 	return readings, r.checkOwnTimes(ctx, readings)
 }
 
-// chargeImport refuses readings that an import's audit record does not cover, and counts the
-// others. The batch that was charged last is free, so that it can be retried. It returns what the import does about conflicts.
+// chargeImport refuses readings that an import's audit record does not cover, and counts the others. The batch that
+// was charged last is free, so that it can be retried. It returns how the import handles conflicts.
 func (s *Service) chargeImport(
 	ctx context.Context, a iam.Actor, org auth.OrgID, id string, readings []tsdb.Reading, digest string,
 ) (how OnConflict, err error) {
 	err = s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
-		// One statement reads and counts, so that concurrent batches cannot both take the rest.
+		// One statement reads and counts, so that concurrent batches cannot both use the remainder.
 		const charge = `UPDATE reading_import SET remaining = CASE WHEN last_batch = $1 THEN remaining ELSE remaining - $2 END, last_batch = $1
 			WHERE org = $3 AND id = $4 AND maker = $5 AND expires_at > $6 RETURNING sources, first_at, last_at, remaining, on_conflict`
 		var list []byte

@@ -23,8 +23,8 @@ const (
 
 // A conflictSearch compares one channel's imported readings with the history.
 //
-// A time is in conflict if the history has a value there that the import lacks. An aggregate of expired readings still
-// knows its first and last one, and can be replaced if the import has as many readings for its time as it counts.
+// A time is in conflict if the history has a value there that the import lacks. An aggregate of expired readings still has
+// its first and last reading. It can be replaced if the import has as many readings in its period as the aggregate counts.
 type conflictSearch struct {
 	points   []tsdb.Point // the imported readings, in order
 	places   []int        // of each in the batch
@@ -113,7 +113,7 @@ func (x *conflictSearch) between(from, to int64) (first, end int) {
 	return first, end
 }
 
-// compareReadings takes the stored readings of one millisecond. A correction deletes them all, so it also has those that stay.
+// compareReadings checks the stored readings of one millisecond. A correction deletes them all, so it also includes those that must stay.
 func (x *conflictSearch) compareReadings(stored []tsdb.Point) {
 	at := stored[0].Time
 	first, end := x.between(at, at+1)
@@ -141,7 +141,7 @@ func (x *conflictSearch) compareReadings(stored []tsdb.Point) {
 	x.replace(tsdb.Span{From: at, To: at + 1}, points)
 }
 
-// compareAggregate takes a stored aggregate. Without a trace, the store can only judge by its minimum and maximum.
+// compareAggregate checks a stored aggregate. Without a trace, the store can only judge by its minimum and maximum.
 func (x *conflictSearch) compareAggregate(stored tsdb.Point) {
 	t := stored.Trace
 	if t == nil {

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// MaxUpload is the size of a file that the server imports itself. It is held in memory,
-	// as nothing may reach the disk unsealed.
+	// MaxUpload is the largest file that the server imports itself. The file is held in memory,
+	// because nothing may reach the disk unsealed.
 	MaxUpload = 16 << 20
 	// maxAuditedSources is how many devices the audit record of an uploaded file names.
 	maxAuditedSources = 500
@@ -92,12 +92,12 @@ func checkUpload(ctx context.Context, u Upload) (*readingfile.File, error) {
 	file := io.NewSectionReader(cancellable{ctx, bytes.NewReader(content)}, 0, int64(len(content)))
 	checked, err := readingfile.Check(file, u.Options, func(float64) error { return ctx.Err() })
 	if ctx.Err() != nil {
-		return nil, ctx.Err() // and not what the readers made of it
+		return nil, ctx.Err() // not the error that the readers turned it into
 	}
 	return checked, err
 }
 
-// cancellable ends the reading of a file with its context, also where the file has no rows.
+// cancellable stops reading a file when its context ends, even in a part of the file that has no rows.
 type cancellable struct {
 	ctx  context.Context
 	file io.ReaderAt

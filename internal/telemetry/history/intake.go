@@ -59,7 +59,7 @@ type intake struct {
 	meanings reading.TypeMeanings // likewise
 	topics   []topic.Filter       // of what is recorded by topic
 	stream   *mapper.Stream       // nil: no type has a mapping, or the intake is in a worker
-	relay    *mapper.Relay        // takes its place there
+	relay    *mapper.Relay        // replaces stream in a worker
 }
 
 // An intakeHost connects an intake with its organisation's recorder, in the same process or over a link.
@@ -72,13 +72,13 @@ type intakeHost interface {
 	resetPosition(context.Context) error
 	// fill passes events to intake.add until the batch is full, and keeps the lineages and meanings current.
 	fill(context.Context, *batch, *consumer.Batch) error
-	// endStep takes the findings, and the readings that the step has stored. It reports whether nothing is left to tell.
+	// endStep receives the findings, and the readings that the step has stored. It reports whether everything has been passed on.
 	endStep(ctx context.Context, stored []tsdb.Reading, last bool) (told bool)
 	reportGap(context.Context, consumer.Gap) error
 	layoutChanged()
 }
 
-// A batchStore is the part of an intakeHost that takes the readings of a batch.
+// A batchStore is the part of an intakeHost that stores the readings of a batch.
 type batchStore interface {
 	// judge computes the formulas of a batch, shows it to the alarms and, unless that fails, calls keep and tells the dashboards.
 	judge(_ context.Context, _ *batch, keep func() error) (called bool, err error)
@@ -90,7 +90,7 @@ type batchStore interface {
 	reportUnstored(error)
 }
 
-// findings are what an intake has yet to pass to the recorder.
+// findings hold the data that an intake has yet to pass to the recorder.
 type findings struct {
 	problems []problem
 	units    []namedUnit
@@ -170,10 +170,10 @@ func (in *intake) configure(ctx context.Context, set Settings) error {
 	return nil
 }
 
-// freshMark is a subscription that keeps intake.fresh in the session, for whoever claims it after a crash.
+// freshMark is a subscription that persists intake.fresh in the session, for the intake that claims the session after a crash.
 const freshMark = "$history/fresh"
 
-// filters returns what the session must be subscribed to.
+// filters returns the topic filters that the session must be subscribed to.
 func (in *intake) filters(set Settings) []string {
 	if in.fresh {
 		return append([]string{freshMark}, set.filters()...)
@@ -387,8 +387,8 @@ func (in *intake) commit(ctx context.Context, b *batch, events *consumer.Batch) 
 		return err
 	}
 	if err != nil {
-		// A store in another process may have committed them. So the position is read again, and
-		// events with QoS 0, which have none, are given up rather than recorded twice.
+		// A store in another process may have committed them. So the position is read again. Events with
+		// QoS 0 have no position, so they are dropped rather than recorded twice.
 		in.located = false
 		in.giveUp(events.DropBuffered())
 		return err

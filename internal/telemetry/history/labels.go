@@ -6,7 +6,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// AllDisplays returns what the organisation's types set, by type and channel, to a caller who may read everything.
+// AllDisplays returns the displays of the organisation's types, by type and channel, to a caller who may read everything.
 func (r *Reader) AllDisplays(ctx context.Context) (map[string]map[string]Display, error) {
 	if err := r.All(); err != nil {
 		return nil, err

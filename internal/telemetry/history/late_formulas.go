@@ -24,7 +24,7 @@ import (
 // For example, a total of pulses has 5 at 9:00 and 6 at 12:00. Two pulses of 10:00 and 11:00 arrive late. The 6 is deleted,
 // and 6, 7 and 8 are stored. The recorder then goes on from 8.
 //
-// It can be repeated after a crash at any point, because deleted values are just more that are missing.
+// It is safe to repeat after a crash at any point, because deleted values simply count as missing.
 type lateComputation struct {
 	latePeriod
 	s      *Service
@@ -83,7 +83,7 @@ func (x *lateComputation) run(ctx context.Context) error {
 	return x.replace(ctx, dependent)
 }
 
-// filledUntil returns up to when other readings may use those of the period as their latest inputs.
+// filledUntil returns the time up to which other readings may use the period's readings as their latest inputs.
 func (x *lateComputation) filledUntil() int64 { return x.To + formula.LongestDefaultAge.Milliseconds() }
 
 // readsAny reports whether a formula reads the channel of one of some others.
@@ -95,10 +95,10 @@ func (x *lateComputation) refuse(channel, why string) {
 	x.problems = append(x.problems, lateProblem(x.Source, channel, why))
 }
 
-// afterAllReadings returns a time that no device may give yet.
+// afterAllReadings returns a time that is later than any time a device may currently send.
 func afterAllReadings() int64 { return time.Now().Add(reading.MaxAhead).UnixMilli() }
 
-// replace computes some formulas anew, of which each follows those that it reads.
+// replace recomputes some formulas. Each formula in the list comes after those that it reads.
 func (x *lateComputation) replace(ctx context.Context, all []*formula.Program) error {
 	var outdated []*formula.Program
 	for _, p := range all {
@@ -134,7 +134,7 @@ func (x *lateComputation) replace(ctx context.Context, all []*formula.Program) e
 	return nil
 }
 
-// deleteValues deletes those of a formula from the start of the period to before some time.
+// deleteValues deletes a formula's values from the start of the period up to, but not including, until.
 func (x *lateComputation) deleteValues(ctx context.Context, p *formula.Program, until int64) error {
 	x.changed = true
 	name := tsdb.Name{Source: x.Source, Channel: p.Channels[0]}
@@ -144,7 +144,7 @@ func (x *lateComputation) deleteValues(ctx context.Context, p *formula.Program, 
 
 var errNoRoom = errs.E(errs.Unavailable, "the history has reached the limit org.history_bytes")
 
-// checkRoom keeps values from being deleted while their successors could not be stored.
+// checkRoom prevents values from being deleted while their replacements could not be stored.
 func (s *Service) checkRoom(ctx context.Context, org auth.OrgID) error {
 	used, err := s.Store.Bytes(ctx, org)
 	if err != nil {
@@ -194,8 +194,8 @@ func (x *lateComputation) fill(ctx context.Context, p *formula.Program, until in
 	return nil
 }
 
-// judgeAndStore shows a job's values to the alarms, and stores them. Those that are newer than all others, as when the rest
-// of a round has not come, are the device's present state, and count as if they had just arrived.
+// judgeAndStore passes a job's values to the alarms, and stores them. Values that are newer than all others, for example
+// from an incomplete round, are the device's present state, and count as if they had just arrived.
 func (x *lateComputation) judgeAndStore(ctx context.Context, job *backfillJob) error {
 	if x.byOwner {
 		return x.s.storeBackfilled(ctx, job)
@@ -224,7 +224,7 @@ func (x *lateComputation) judgeAndStore(ctx context.Context, job *backfillJob) e
 // A comparison says how a channel's stored values relate to its formula, from the first late reading on.
 type comparison struct {
 	explained bool // the formula has given them all
-	differs   bool // some are missing, or are not what the formula gives
+	differs   bool // some are missing, or differ from the formula's result
 	values    int
 }
 

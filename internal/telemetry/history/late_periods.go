@@ -23,12 +23,12 @@ import (
 // A calculator knows only the latest readings, so it cannot compute a moment that is older than those. It notes the
 // period in formula_late before the batch is stored, and a job computes it from the history: see late_formulas.go.
 const (
-	// LatePause is how long no late reading must have arrived for a device's upload to count as complete.
+	// LatePause is how long after its last late reading a device's upload counts as complete.
 	LatePause = 2 * time.Second
-	// MaxLateWait is after how long an upload is worked on although it goes on.
+	// MaxLateWait is the time after which an upload is processed even if it continues.
 	MaxLateWait = time.Minute
 
-	// lateSlice is after how long the job lets an organisation's events be recorded again.
+	// lateSlice is how long the job may hold up the recording of an organisation's events.
 	lateSlice = 200 * time.Millisecond
 	// lateAtOnce is how many devices a slice reads from the table.
 	lateAtOnce = 500
@@ -52,7 +52,7 @@ func (all latePeriods) add(r tsdb.Reading) {
 	all[r.Source] = p
 }
 
-// pass gives the periods to the job. A cluster's leader of an earlier release has none, so there they are gaps.
+// pass gives the periods to the job. A cluster leader of an earlier release has no such job, so there they become gaps.
 func (all latePeriods) pass(ctx context.Context, host calculatorHost, b *batch) error {
 	if len(all) == 0 {
 		return nil
@@ -129,7 +129,7 @@ func (s *Service) computeLate(ctx context.Context, now time.Time) error {
 	return failed
 }
 
-// readDueLate returns some periods whose uploads have paused or gone on for long. A time in the future is from before the clock was set back.
+// readDueLate returns some periods whose uploads have paused or run for long. A time in the future was stored before the clock was set back.
 func (s *Service) readDueLate(ctx context.Context, org auth.OrgID, now time.Time) ([]latePeriod, error) {
 	const q = `SELECT source, from_ms, to_ms FROM formula_late WHERE org = $1 AND (arrived_ms <= $2 OR first_ms <= $3 OR first_ms > $4)
 		ORDER BY first_ms LIMIT $5`

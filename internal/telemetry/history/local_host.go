@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// A localHost is the worker and the intakeHost in the recorder's own process. Those of an organisation
+// A localHost is the worker and the intakeHost in the recorder's own process. The localHosts of an organisation
 // share its decoders and its formulas.
 type localHost struct {
 	*recorder
@@ -83,7 +83,7 @@ func (h *localHost) fill(ctx context.Context, b *batch, events *consumer.Batch) 
 }
 
 func (h *localHost) add(ctx context.Context, b *batch, e engine.Entry) (err error) {
-	// A batch takes in events that arrive while it is read, so once for the batch is not enough.
+	// A batch includes events that arrive while it is read, so loading the lineages once per batch is not enough.
 	h.in.lineages, err = h.s.Devices.Lineages(ctx, h.org)
 	if err != nil {
 		return err

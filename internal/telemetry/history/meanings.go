@@ -15,8 +15,8 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
-// cachedMeanings are those of one organisation. A change removes the whole entry from the cache,
-// so that a read which began before it cannot be kept.
+// cachedMeanings holds the meanings of one organisation. A change removes the whole entry from the cache,
+// so that a read which began before the change cannot be kept.
 type cachedMeanings struct {
 	atomic.Pointer[reading.TypeMeanings]
 }
@@ -75,7 +75,7 @@ func readMeanings(ctx context.Context, tx *store.Tx, org auth.OrgID) (reading.Ty
 	return all, errs.While("read the meanings of channels", err)
 }
 
-// forRecording returns all of a display that bears on what is recorded, or nil.
+// forRecording returns the part of a display that affects the recorded values, or nil.
 func (d Display) forRecording() *reading.Meaning {
 	if d.Meaning == nil && d.Formula == nil {
 		return nil

@@ -25,9 +25,9 @@ const (
 	remindAfter = 24 * time.Hour
 )
 
-// notices tells an organisation of bad input. Each kind from each source gets an alert that
-// counts what is left out, for as long as alerts are merged. What follows is counted in a
-// reminder, or in a last alert once the input has been good for as long.
+// notices alerts an organisation about bad input. Each kind from each source gets an alert that counts the
+// dropped values, for as long as alerts are merged. Later values are counted in a reminder, or in a
+// final alert once the input has been good for the same time.
 type notices struct {
 	open      map[noticeKey]*notice
 	undecoded undecodedList
@@ -75,7 +75,7 @@ func (n *notices) add(p problem, now time.Time) {
 	x.seen = now
 }
 
-// send raises the alerts that are due or, if it is the last time, all with something new.
+// send raises the alerts that are due or, if last is set, all that have something new.
 // It returns when to call it again, or the zero time.
 func (n *notices) send(raise func(alert.Alert) error, now time.Time, last bool) (again time.Time) {
 	for key, x := range n.open {
@@ -115,7 +115,7 @@ func (n *notices) allTold() bool {
 
 func (x *notice) untold() bool { return x.raised.IsZero() || x.lost > x.told }
 
-// due returns when a count that is untold is to be raised. The history's own problems, such
+// due returns when an unreported count is to be raised. The history's own problems, such
 // as its quota, do not wait for a reminder.
 func (x *notice) due(key noticeKey, now time.Time) time.Time {
 	updatable := now.Sub(x.raised) < alert.Window
@@ -125,7 +125,7 @@ func (x *notice) due(key noticeKey, now time.Time) time.Time {
 	return x.raised.Add(remindAfter)
 }
 
-// raise updates the notice's alert, or starts another once that takes no more updates.
+// raise updates the notice's alert, or starts a new one once the alert accepts no more updates.
 func (x *notice) raise(raise func(alert.Alert) error, key noticeKey, now time.Time) {
 	fresh := now.Sub(x.raised) >= alert.Window
 	if fresh && x.told > 0 {
@@ -171,7 +171,7 @@ func (s *Service) warnIfFilling(ctx context.Context, org auth.OrgID) error {
 	return s.Alerts.Raise(ctx, alert.Alert{Org: org, Rule: "history.filling", Subject: wholeHistory, Summary: summary})
 }
 
-// ResolveAlerts resolves the alerts about histories that have room again, five percentage points below where they are raised.
+// ResolveAlerts resolves the alerts about histories that have room again: five percentage points below the level that raises them.
 func (s *Service) ResolveAlerts(ctx context.Context) error {
 	return errors.Join(s.Alerts.Recheck(ctx, s.filledTo(95), "history.full"), s.Alerts.Recheck(ctx, s.filledTo(quota.NearPercent-5), "history.filling"))
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // WeighedReadings is the Detail of a tsdb.Weighing for one channel. It is the same wherever
-// an average by time is shown, so that those agree.
+// a time-weighted average is shown, so that all those averages agree.
 const WeighedReadings = 300_000
 
 // A StepQuery asks for the aggregates of exactly a period: its first and last step are cut to it.
@@ -75,7 +75,7 @@ const (
 	MinSilence    = int64(5 * time.Minute / time.Millisecond)
 )
 
-// StatedSilence returns after how many milliseconds a channel is silent by what its type states, or 0.
+// StatedSilence returns after how many milliseconds a channel is silent according to its type, or 0.
 func StatedSilence(m *reading.Meaning) int64 {
 	switch {
 	case m == nil || m.Reports == "":

@@ -10,8 +10,8 @@ import (
 // liveDelay is how long a message may take through routes and still count as having just arrived.
 const liveDelay = time.Second
 
-// backdate gives those of a message's readings that have no time of their own the time at which the message was first
-// received. If it has waited in a route, they are then like a device's late readings. Arrived stays as it is.
+// backdate sets the readings that have no time of their own to the time at which their message was first received.
+// If the message has waited in a route, they then behave like a device's late readings. Arrived is not changed.
 func backdate(readings []tsdb.Reading, m *engine.Message) {
 	delay := m.Delay()
 	if delay == 0 {

@@ -33,7 +33,7 @@ var Resources = []resource.Resource{{
 	},
 	Import: []resource.Step{
 		{Part: "type-channels", Phase: resource.Types, Anonymous: true, Instead: importDisplays},
-		// Recording stays off for now, or it would take the retained messages for new readings.
+		// Recording stays off for now, or it would mistake the retained messages for new readings.
 		{Part: "recording", Phase: resource.Data, Label: resource.Uncounted, Anonymous: true, Restricts: true,
 			Apply: resource.Send(http.MethodPatch, "/recording", func(line resource.Object) resource.Object {
 				return resource.As[client.Recording](line).With("enabled", false)

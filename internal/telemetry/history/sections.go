@@ -47,7 +47,7 @@ var sections = []resource.Section{{
 
 const retentionFields = "raw_days minute_days hour_days day_days"
 
-// checkRetention takes no defaults, because leaving a field out would then delete readings.
+// checkRetention applies no defaults, because leaving a field out would then delete readings.
 func checkRetention(fields resource.Object) error {
 	for field := range strings.FieldsSeq(retentionFields) {
 		if !fields.Has(field) {
@@ -97,7 +97,7 @@ func checkChannels(fields resource.Object) error {
 
 func sortChannels(fields resource.Object) { setChannels(fields, channelsOf(fields)) }
 
-// changedChannels sends the channels that differ. The API keeps what a request omits, so it also resets what the file lacks.
+// changedChannels sends the channels that differ. The API keeps fields that a request omits, so it also resets those that the file lacks.
 func changedChannels(body resource.Object, c resource.Change) {
 	changed := channelsOf(c.After)
 	for name, before := range channelsOf(c.Before) {

@@ -34,7 +34,7 @@ type Source struct {
 	r       *Reader
 }
 
-// Owner returns the source that has the channel. It does not tell whether that was deleted.
+// Owner returns the source that has the channel. The result does not say whether the source was deleted.
 func (c Channel) Owner() Source { return Source{Name: c.Source, r: c.r} }
 
 // Device returns the source's name as a device, unless it is a topic.
@@ -174,7 +174,7 @@ func (r *Reader) matcher(ctx context.Context, x Selection) (devices.Matcher, err
 	if x.Where == "" {
 		return m, nil
 	}
-	// A condition tells something of the details of devices, which the right to their events does not cover.
+	// A condition reveals details of devices, which the right to read their events does not cover.
 	_, readable, err := r.s.Devices.Reach(ctx, r.actor, r.org, rbac.DeviceRead, rbac.SomeDevices)
 	if errs.CodeOf(err) == errs.Denied {
 		return m, errs.E(errs.Invalid, "choosing devices by a condition needs the permission %s", rbac.DeviceRead)
@@ -210,7 +210,7 @@ func (r *Reader) FleetOf(ctx context.Context, sources []Source) (Fleet, error) {
 	return Fleet{r: r}.Only(ctx, names)
 }
 
-// topicSearch is among how many channels Topics looks.
+// topicSearch is how many channels Topics searches.
 const topicSearch = 200_000
 
 // Topics returns up to limit recorded topics that belong to no device, sorted, and whether there may be more.

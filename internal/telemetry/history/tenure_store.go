@@ -15,7 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// A tenureStore has, of devices that were handed over, only the periods that a viewer sees. Every query of a Reader goes through it.
+// A tenureStore limits devices that were handed over to the periods that a viewer sees. Every query of a Reader goes through it.
 //
 // The readings stay in one channel, and their own times say whose they are. So late and imported readings reach the right
 // customer, a hand-over may have a past date, and the owner sees the whole. Queries of a fleet read such devices one by one.
@@ -169,7 +169,7 @@ func (t tenureStore) EachName(ctx context.Context, org auth.OrgID, fn func([]tsd
 	return fn(divided)
 }
 
-// setApart reports whether the viewer sees less than all of a channel. It adds the channel to divided if she sees some of it.
+// setApart reports whether the viewer sees less than all of a channel. It adds the channel to divided if the viewer sees a part of it.
 func setApart(tenures devices.Tenures, name tsdb.Name, divided *[]tsdb.Name) bool {
 	periods, partly := tenures.Of(name.Source)
 	if len(periods) > 0 {

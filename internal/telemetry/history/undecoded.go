@@ -13,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
-// maxUndecoded is for how many devices of an organisation a payload is kept.
+// maxUndecoded is the number of devices per organisation for which a payload is kept.
 const maxUndecoded = 100
 
 // Undecoded counts the payloads of a device that did not decode, and has a recent one.
@@ -50,7 +50,7 @@ func (l *undecodedList) erase(erased map[string]bool) {
 	}
 }
 
-// Undecoded returns the payloads of a type that did not decode, the latest first, of the devices whose events a may receive.
+// Undecoded returns a type's payloads that did not decode, the latest first, for the devices whose events the actor may receive.
 func (s *Service) Undecoded(ctx context.Context, a iam.Actor, org auth.OrgID, typ string) ([]Undecoded, error) {
 	if _, err := s.Devices.DeviceType(ctx, a, org, typ); err != nil {
 		return nil, err

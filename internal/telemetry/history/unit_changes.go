@@ -22,7 +22,7 @@ import (
 const maxUnitChanges = 20
 
 // A UnitChange says that a channel's readings before some time were recorded in another unit. It lasts until they are converted
-// (unit_conversion.go), or until the owner states that they need not be. Whatever shows them must say so meanwhile.
+// (unit_conversion.go), or until the owner states that they need not be. Until then, any code that shows them must mention the change.
 type UnitChange struct {
 	Channel string
 	Type    string // it is about all devices of this type, or else
@@ -30,7 +30,7 @@ type UnitChange struct {
 	At      int64  // Unix milliseconds
 	// Unit and NextUnit are those before and after it. Either may be unknown, and empty.
 	Unit, NextUnit string
-	// Conversion turns the earlier readings into NextUnit. Its Factor is 0 if nothing does.
+	// Conversion turns the earlier readings into NextUnit. Its Factor is 0 if there is no such conversion.
 	Conversion tsdb.Conversion
 
 	converting bool
@@ -47,7 +47,7 @@ func (c UnitChange) Note(zone *time.Location) string {
 		time.UnixMilli(c.At).In(zone).Format("2 Jan 2006 15:04 MST"), cmp.Or(c.Unit, "another unit"))
 }
 
-// advice tells the owner what she can do about it.
+// advice tells the owner how to resolve the change.
 func (c UnitChange) advice() string {
 	text := fmt.Sprintf("the readings of %s before %s are in %s, and are marked so", reading.QuoteChannel(c.Channel),
 		time.UnixMilli(c.At).UTC().Format(time.RFC3339), cmp.Or(c.Unit, "another unit"))
@@ -171,8 +171,8 @@ func (c UnitChange) delete(ctx context.Context, tx *store.Tx, org auth.OrgID) (f
 
 // changeOfType returns how a new display changes the unit of what is recorded, and whether it does.
 //
-// If the scale changes by just the factor between the two units, the devices send what they did, and the past is converted unasked.
-// A new unit alone may also be the correction of a label, so only the owner can tell.
+// If the scale changes by exactly the factor between the two units, the devices send the same values as before, and the past is converted
+// automatically. A new unit alone may also be the correction of a label, so only the owner can decide.
 func changeOfType(typ, channel string, before, after Display) (UnitChange, bool) {
 	c := UnitChange{Channel: channel, Type: typ, Unit: cmp.Or(before.Unit, unitInName(channel)), NextUnit: cmp.Or(after.Unit, unitInName(channel))}
 	if readingfile.SameUnit(c.Unit, c.NextUnit) {

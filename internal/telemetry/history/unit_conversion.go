@@ -23,7 +23,7 @@ import (
 // A Past is the owner's statement about the readings from before a change of unit.
 type Past string
 
-// A PastStatement may also say when the devices of a type changed to its present unit, if that was before the type did.
+// A PastStatement is a Past that may also say when a type's devices changed to its present unit, if they did so before the type.
 type PastStatement struct {
 	Past      Past
 	ChangedAt time.Time
@@ -36,7 +36,7 @@ const (
 	PastSame     Past = "same"    // they were in today's unit all along
 )
 
-// conversionSlice is for how long a request converts by itself, and the job before it lets another organisation have a turn.
+// conversionSlice is how long a request converts readings itself, and how long the job works before it turns to another organisation.
 const conversionSlice = 2 * time.Second
 
 // noteUnitChanges records how new displays change units, and what the owner states about the past. recorded has the
@@ -122,7 +122,7 @@ func (all UnitChanges) describe(past Past) string {
 	return strings.Join(slices.Compact(texts), "; ")
 }
 
-// channelsWithOtherUnit returns the channels that have readings on devices of a type, and that a statement or a new unit among some displays is about.
+// channelsWithOtherUnit returns the channels that have readings on devices of a type, and that a statement or a new unit in the displays affects.
 // Other changes of a type do not depend on the history being reachable.
 func (s *Service) channelsWithOtherUnit(
 	ctx context.Context, org auth.OrgID, typ string, displays map[string]Display, stated PastStatement,
@@ -207,7 +207,7 @@ func (s *Service) conversionRound(ctx context.Context) error {
 }
 
 // convertSome works on an organisation's conversions for a slice, oldest first. The caller holds the lock for backfills.
-// The store converts a channel at once and only once, so the position in the fleet need not outlast a restart.
+// The store converts a channel atomically and only once, so the position in the fleet need not survive a restart.
 func (s *Service) convertSome(ctx context.Context, org auth.OrgID) error {
 	all, err := readUnitChanges(ctx, s.DB, org, `converting`)
 	if err != nil || s.isPaused(org) {

@@ -19,14 +19,14 @@ import (
 )
 
 const (
-	// saveUnitsEvery bounds how often an organisation's events can cause a write to the database,
-	// unless more units wait than one write takes.
+	// saveUnitsEvery limits how often an organisation's events can cause a write to the database,
+	// unless more units are waiting than fit into one write.
 	saveUnitsEvery = 2 * time.Second
 	// retryUnitsAfter keeps a database that is away from slowing the recording.
 	retryUnitsAfter = 30 * time.Second
 	saveUnitsWithin = 2 * time.Second
 	unitsPerWrite   = 1000 // a new one takes two statements
-	// backlogPause is how many times as long as a write took the next one waits, while there is a backlog.
+	// While there is a backlog, the next write waits backlogPause times as long as the last one took.
 	backlogPause = 4
 	// maxPendingUnits is how many units may wait before the recording waits for them.
 	maxPendingUnits = 200_000
@@ -103,7 +103,7 @@ func isOtherUnit(before, after string) bool {
 	return before != "" && !readingfile.SameUnit(before, after)
 }
 
-// reportOtherUnit tells the owner if a channel now has readings in two units, and reports whether it has.
+// reportOtherUnit warns the owner if a channel now has readings in two units, and reports whether it has.
 func (r *recorder) reportOtherUnit(name tsdb.Name, before, after string) bool {
 	if !isOtherUnit(before, after) {
 		return false

@@ -15,18 +15,18 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// A Watcher is told what happens to the readings that Config.Observe sees.
+// A Watcher is notified about the readings that Config.Observe sees.
 type Watcher interface {
 	// Stored follows each successful Observe. After an error the readings may be seen again.
 	// It is called once more, with the error, if buffered readings cannot be committed.
 	Stored(org auth.OrgID, err error)
-	// Imported follows the storing of readings that did not come from events.
+	// Imported is called after readings that did not come from events are stored.
 	Imported(ctx context.Context, org auth.OrgID, readings []tsdb.Reading)
-	// Computed precedes the storing of values that formulas give for late readings. Those with Arrived go to Config.Observe next.
+	// Computed is called before the values of formulas for late readings are stored. Values with Arrived go to Config.Observe next.
 	Computed(ctx context.Context, org auth.OrgID, values []tsdb.Reading) error
 	// Deleting wraps the deletion of a channel or, without one, of a source. It must call remove.
 	Deleting(ctx context.Context, org auth.OrgID, name tsdb.Name, remove func() error) error
-	// Uncomputed follows the removal of the formula of a type's channel.
+	// Uncomputed is called after the formula of a type's channel is removed.
 	Uncomputed(ctx context.Context, org auth.OrgID, typ, channel string) error
 	// Reconfigured runs in the transaction that turns history on or off, or changes its topics.
 	Reconfigured(ctx context.Context, tx *store.Tx, org auth.OrgID) error
@@ -82,7 +82,7 @@ func (t *tracker) progress() Progress {
 // listening notes that the intake gets every event from now on, but may have missed earlier ones.
 func (in *intake) listening() { in.tracker.since.Store(time.Now().UnixMilli()) }
 
-// recorded notes that all events are recorded that arrived before through.
+// recorded notes that all events that arrived before through are recorded.
 func (in *intake) recorded(through int64) { in.tracker.through.Store(through) }
 
 // recordedBatch advances the progress while the queue never runs empty.
@@ -147,7 +147,7 @@ func (s *Service) PollAll() map[auth.OrgID]int64 {
 	return all
 }
 
-// Poll has an idle recorder look at its queues, so that its Progress advances. It does not wait.
+// Poll makes an idle recorder check its queues, so that its Progress advances. It does not wait.
 func (s *Service) Poll(org auth.OrgID) {
 	if found, running := s.tracked.Load(org); running {
 		for _, in := range found.(*recorder).local { // workers poll by themselves
@@ -199,7 +199,7 @@ func matchesAny(filters []topic.Filter, name topic.Name) bool {
 	return slices.ContainsFunc(filters, func(f topic.Filter) bool { return f.Match(name) })
 }
 
-// AssumedSettings is SettingsOf with what a dry run assumes. See store.Assuming.
+// AssumedSettings is SettingsOf with the assumptions of a dry run. See store.Assuming.
 func (s *Service) AssumedSettings(ctx context.Context, org auth.OrgID) (Settings, error) {
 	ctx = store.ForOrg(ctx, string(org))
 	all, err := store.Read(ctx, store.Assuming(s.DB), func(tx *store.Tx) (map[auth.OrgID]Settings, error) { return settingsIn(ctx, tx, org) })

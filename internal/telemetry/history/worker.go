@@ -156,7 +156,7 @@ func (w *worker) keepPolling() {
 	}
 }
 
-// poll has the progress advanced and reported, unless the intake is being started or stopped.
+// poll makes the intake advance and report its progress, unless it is being started or stopped.
 func (w *worker) poll() {
 	if !w.mu.TryLock() {
 		return
@@ -324,7 +324,7 @@ func (w *worker) endStep(_ context.Context, stored []tsdb.Reading, last bool) (t
 	return reply.Told
 }
 
-// settle completes what the alarms know, and only then lets their time advance.
+// settle gives the alarms all outstanding information, and only then lets their time advance.
 func (w *worker) settle(stored []tsdb.Reading, changed, advance bool) error {
 	if err := w.borrower.Stored(w.linked, stored, changed); err != nil || !advance {
 		return err

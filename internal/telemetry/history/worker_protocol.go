@@ -67,7 +67,7 @@ func (w workerSettings) settings() (set Settings, err error) {
 	return set, err
 }
 
-// batchTerms have every change that was made before a batch's last event was read.
+// batchTerms include every change that was made before a batch's last event was read.
 type batchTerms struct {
 	Limit           tsdb.Usage
 	Lineages        devices.LineageUpdate
@@ -99,7 +99,7 @@ type stepReply struct {
 	Changed bool // of the Lender
 }
 
-// A Lender is the side of the alarms in control, for one worker. With a Borrower, it takes the place of Config.Observe.
+// A Lender is the alarms' side in control, for one worker. Together with a Borrower, it replaces Config.Observe.
 type Lender interface {
 	// Changed reports whether the Borrower has something to fetch.
 	Changed() bool
@@ -109,7 +109,7 @@ type Lender interface {
 	Close()
 }
 
-// A Borrower is the side of the alarms in a worker. changed is from Lender.Changed, just before.
+// A Borrower is the alarms' side in a worker. The parameter changed is the result of Lender.Changed just before the call.
 type Borrower interface {
 	// Observe sees readings before they are stored.
 	Observe(ctx context.Context, readings []tsdb.Reading, changed bool) error

@@ -16,7 +16,7 @@ const (
 	// bufferFor is how long readings wait in a writeBuffer.
 	bufferFor = 5 * time.Second
 	// An intake may commit directBurst batches without buffering, and one more in each directEvery.
-	// So somebody who tries a device out gets its units and notices at once.
+	// So a user who is testing a device gets its units and notices at once.
 	directBurst = 20
 	directEvery = time.Minute
 )
@@ -52,7 +52,7 @@ type writeBuffer struct {
 // bufferRoom is how much more an open writeBuffer may take.
 type bufferRoom struct{ Readings, Events, Bytes int64 }
 
-// bufferShare is the inverse of the part of an organisation's queue limits that buffered events may take.
+// Buffered events may use 1/bufferShare of an organisation's queue limits.
 // At those limits, its publishers are refused.
 const bufferShare = 100
 
@@ -158,7 +158,7 @@ func (in *intake) buffers(ctx context.Context, b *batch) bool {
 	return in.buffer.isOpen() || in.buffer.open(ctx, b)
 }
 
-// commitLater has a batch judged and buffered. Its events stay in the queue, unless the buffer is due or full.
+// commitLater judges and buffers a batch. Its events stay in the queue, unless the buffer is due or full.
 func (in *intake) commitLater(ctx context.Context, b *batch, events *consumer.Batch) error {
 	w := in.buffer
 	if len(b.readings) > 0 {

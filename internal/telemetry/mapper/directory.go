@@ -18,7 +18,7 @@ import (
 const (
 	// maxCached bounds the devices that a directory remembers.
 	maxCached = 250_000
-	// recountAfter is for how long the number of a type's devices is believed.
+	// recountAfter is how long the count of a type's devices is cached.
 	recountAfter = 5 * time.Second
 	maxInfo      = 200 // characters of one field of a device's description
 )
@@ -33,7 +33,7 @@ type device struct {
 	created   time.Time
 	info      records.DeviceInfo
 
-	// What presence knows of it, so that most messages need no sighting.
+	// The state that presence has for it, so that most messages need not be reported.
 	steady      atomic.Bool
 	registrar   atomic.Pointer[Registrar] // is told when it is no longer steady
 	saidOffline bool
@@ -43,7 +43,7 @@ type device struct {
 	sentUnitsAt int64
 }
 
-// A change is what a batch has to write for a device.
+// A change holds the data that a batch has to write for a device.
 type change struct {
 	register  bool
 	maker     auth.Principal
@@ -64,7 +64,7 @@ type directory struct {
 	org   auth.OrgID
 	table *mapping.Table
 
-	deletions uint64 // as of which the rest is true
+	deletions uint64 // the deletion count for which the other fields are valid
 	devices   map[deviceKey]*device
 	counts    map[string]*census
 
@@ -73,7 +73,7 @@ type directory struct {
 	changed map[*device]*change
 }
 
-// begin starts a batch. It forgets all that a failed batch or a deletion may have made wrong.
+// begin starts a batch. It forgets anything that a failed batch or a deletion may have made wrong.
 func (dir *directory) begin() {
 	deletions := dir.s.Devices.Deletions()
 	if dir.devices == nil || deletions != dir.deletions || len(dir.changed) > 0 {
@@ -136,7 +136,7 @@ func (dir *directory) load(ctx context.Context, key deviceKey, id string) (*devi
 	return d, nil
 }
 
-// register adds a device to the batch, unless its type has no room or the name is not the publisher's to take.
+// register adds a device to the batch, unless its type has no room or the publisher may not use the name.
 func (dir *directory) register(ctx context.Context, key deviceKey, id string, from auth.Principal) (*device, refusal, error) {
 	m := dir.table.Of(key.typ)
 	if m.Register == 0 {
@@ -167,7 +167,7 @@ func (dir *directory) register(ctx context.Context, key deviceKey, id string, fr
 	return d, refusal{}, nil
 }
 
-// isAmbiguous reports whether a new device could be taken for another client, also for a device of this batch.
+// isAmbiguous reports whether a new device could be mistaken for another client, including a device of this batch.
 func (dir *directory) isAmbiguous(ctx context.Context, typ, id string) (bool, error) {
 	name := typ + ":" + id
 	for d := range dir.changed {
@@ -221,7 +221,7 @@ func (dir *directory) census(ctx context.Context, typ string) (*census, error) {
 	return count, nil
 }
 
-// describe adds to the batch what a message says about a device, as far as that is new.
+// describe adds any new information about a device from a message to the batch.
 func (dir *directory) describe(d *device, info records.DeviceInfo, state string) {
 	if info == (records.DeviceInfo{}) && state == "" {
 		return
@@ -242,8 +242,8 @@ func (dir *directory) describe(d *device, info records.DeviceInfo, state string)
 	}
 }
 
-// mergeInfo returns known with the fields that said has. A description is replaced only if it is
-// the device's name, since a person may have written any other.
+// mergeInfo returns known, updated with the fields that are set in said. A description is replaced only if
+// it is the device's name, since a person may have written any other.
 func mergeInfo(known, said records.DeviceInfo, name string) records.DeviceInfo {
 	take := func(field *string, text string) {
 		if text != "" {

@@ -84,9 +84,9 @@ func (g *guess) add(role mapping.Role, template string) {
 	}
 }
 
-// findDevices returns the topics in order, each with its device's level. That is the one with
-// the name of its publisher if there is one. Otherwise it is where a known device stands, or
-// where similar topics differ most.
+// findDevices returns the topics in order, each with the level that names its device. That is the level with
+// the publisher's name, if there is one. Otherwise it is the level that has a known device, or
+// the level in which similar topics differ most.
 func findDevices(seen map[string]publisher) []sample {
 	var samples []sample
 	for _, name := range slices.Sorted(maps.Keys(seen)) {
@@ -134,7 +134,7 @@ func chooseLevel(group []*sample, known map[string]bool) (names []string) {
 	return names
 }
 
-// scoreLevel says how much a level of similar topics looks like the device. 0 is not at all.
+// scoreLevel scores how likely a level of similar topics is to name the device. 0 means that it does not.
 func scoreLevel(group []*sample, level int, known map[string]bool) int {
 	scores := map[string]int{}
 	for _, s := range group {

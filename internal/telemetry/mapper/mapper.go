@@ -1,9 +1,9 @@
 // Package mapper turns the messages on an organisation's own topics into devices.
 //
-// A Stream applies the mappings of the organisation's types to its messages, in order. It
-// registers devices on first sight, tells package presence, and returns readings for the
-// history. It decides nothing about rights: the broker has accepted and delivered each
-// message, whatever becomes of it here. The package also suggests mappings and previews them.
+// A Stream applies the mappings of the organisation's types to its messages, in order. It registers
+// devices when they first appear, notifies package presence, and returns readings for the history.
+// It decides nothing about rights: the broker has already accepted and delivered each message,
+// whatever happens to it here. The package also suggests mappings and previews them.
 package mapper
 
 import (
@@ -28,7 +28,7 @@ type Config struct {
 	Log     *slog.Logger
 	// Meanings returns what the device types state about their channels.
 	Meanings func(context.Context, auth.OrgID) (reading.TypeMeanings, error)
-	// Sighted is told of messages about devices that exist. It must not wait, or keep the slice.
+	// Sighted is called for messages about devices that exist. It must not block, or keep the slice.
 	Sighted func([]presence.Sighting)
 }
 
@@ -52,8 +52,8 @@ func New(c Config) *Service {
 	return &Service{Config: c, previews: &fairqueue.Queue{Total: 16, PerOrg: 2}, adopting: map[typeKey]bool{}}
 }
 
-// Adopt has the organisation's next Stream register the devices in the retained messages of a
-// type. That is for a new mapping only: at every start, it would bring deleted devices back.
+// Adopt makes the organisation's next Stream register the devices in the retained messages of a type.
+// Use it only for a new mapping: doing this at every start would bring deleted devices back.
 func (s *Service) Adopt(org auth.OrgID, typ string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

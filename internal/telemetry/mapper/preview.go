@@ -31,7 +31,7 @@ const (
 	maxRetainedRead  = 20_000
 )
 
-// A Preview is what a mapping makes of an organisation's messages.
+// A Preview is the result of applying a mapping to an organisation's messages.
 type Preview struct {
 	Rows      []PreviewRow // the latest for each topic and device, sorted
 	Unmatched []string     // some topics that belong to no type

@@ -34,7 +34,7 @@ type Verdict struct {
 // A Recall names the devices that are no longer settled.
 type Recall struct {
 	Devices   []DeviceRef `cbor:",omitempty"`
-	Deletions uint64      `cbor:",omitempty"` // when it changes, none is
+	Deletions uint64      `cbor:",omitempty"` // when it changes, no device is settled any more
 }
 
 // A Registrar answers one Relay, in control.
@@ -57,7 +57,7 @@ func (r *Registrar) Recall() Recall {
 	return recall
 }
 
-// Store is how presence says whether the device is steady.
+// Store is called by presence to say whether the device is steady.
 func (d *device) Store(steady bool) {
 	if !d.steady.Swap(steady) || steady {
 		return
@@ -74,7 +74,7 @@ func (d *device) settleWith(next *Registrar) {
 	}
 }
 
-// Answer registers and sights the devices of mentions, in batches of a Stream. The caller then takes its Problems.
+// Answer registers the devices of mentions and reports them as seen, in batches of a Stream. The caller then collects the Stream's Problems.
 func (r *Registrar) Answer(ctx context.Context, st *Stream, all []Mention) ([]Verdict, error) {
 	if err := st.Begin(ctx); err != nil {
 		return nil, err

@@ -12,8 +12,8 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
-// Divisible reports whether each partition can have a Relay. That takes mappings without a preset, whose decoders
-// would combine the topics of all partitions, and a key that keeps each device's topics together.
+// Divisible reports whether each partition can have a Relay. That needs a key that keeps each device's topics together,
+// and mappings without a preset, because a preset's decoder would combine the topics of all partitions.
 func Divisible(table *mapping.Table, layout engine.Layout) bool {
 	for _, typ := range table.Mapped() {
 		m := table.Of(typ)
@@ -81,7 +81,7 @@ func (r *Relay) Begin(recall Recall) {
 	}
 }
 
-// Prepare finds the devices of the messages that Read gets next. ask leads to Registrar.Answer.
+// Prepare finds the devices of the messages that Read gets next. ask forwards to Registrar.Answer.
 func (r *Relay) Prepare(messages []*engine.Message, ask func([]Mention) ([]Verdict, error)) error {
 	clear(r.verdicts)
 	var mentions []Mention

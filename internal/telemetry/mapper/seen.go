@@ -15,7 +15,7 @@ const (
 	maxSeenTopic = 200     // bytes
 )
 
-// A publisher is the names under which a client has connected. One of them is often its device's ID.
+// A publisher holds the names under which a client has connected. One of them is often its device's ID.
 type publisher struct {
 	user, client string
 	saysPresence bool // the topic's retained message is online or offline
@@ -49,7 +49,7 @@ func (s *Service) Seen(who auth.Principal, client, topic string) {
 		return
 	}
 	if len(topics) >= maxSeen || t.total >= maxSeenTotal {
-		for other := range topics { // any one, so that new topics always get in
+		for other := range topics { // evict any one, so that new topics always get in
 			delete(topics, other)
 			t.total--
 			break

@@ -19,15 +19,15 @@ import (
 const (
 	// maxChanges bounds the devices that one batch writes, so that its transaction delays no revocation.
 	maxChanges = 100
-	// maxSightings bounds a batch that has no readings.
+	// maxSightings limits the presence observations of a batch that has no readings.
 	maxSightings = 20_000
 	// maxSightedTopics is how many of a device's topics are remembered as known to presence.
 	maxSightedTopics = 16
-	// repeatUnitsAfter is when a channel's unit is given to the history again.
+	// repeatUnitsAfter is the time after which a channel's unit is given to the history again.
 	repeatUnitsAfter = time.Minute
 )
 
-// An Event is readings of a device that exists once the batch is committed.
+// An Event holds readings of a device that exists once the batch is committed.
 type Event struct {
 	Source  string // TYPE:ID
 	Deleted bool   // it has waited in the queue while its device was deleted
@@ -202,7 +202,7 @@ func (st *Stream) apply(ctx context.Context, m *engine.Message, typ string, u *p
 		return nil
 	}
 	if deleted {
-		return nil // what a deleted device has retained says nothing about its successor
+		return nil // a deleted device's retained message says nothing about its successor
 	}
 	if err := st.dropInfoOfDeleted(ctx, key, u); err != nil {
 		return err
@@ -218,7 +218,7 @@ func (st *Stream) apply(ctx context.Context, m *engine.Message, typ string, u *p
 	return nil
 }
 
-// sight adds a message to those that presence is told of, unless it would change nothing.
+// sight queues an observation of the device for presence, unless it would change nothing.
 func (st *Stream) sight(d *device, m *engine.Message, offline, replayed bool) {
 	name := m.Topic.String()
 	known := slices.Contains(d.topics, name)
@@ -263,8 +263,8 @@ func (st *Stream) Full() bool {
 	return st != nil && (len(st.directory.changed) >= maxChanges || len(st.sightings) >= maxSightings)
 }
 
-// Commit registers and describes the batch's devices. Then it tells who is online, and
-// publishes what the decoders have asked for.
+// Commit registers and describes the batch's devices. Then it reports to presence which devices
+// are online, and publishes the messages that the decoders have asked for.
 func (st *Stream) Commit(ctx context.Context) error {
 	if st == nil {
 		return nil

@@ -146,7 +146,7 @@ func hasInvalidID(table *mapping.Table, topics []string) bool {
 	})
 }
 
-// take removes the topics that a table maps, and returns what they are to one of its types.
+// take removes the topics that a table maps, and returns the Suggestion that they make for one of its types.
 func (g *suggester) take(table *mapping.Table, typ string) Suggestion {
 	s := Suggestion{Type: typ}
 	devices := map[string]bool{}

@@ -19,7 +19,7 @@ type announcedTopics struct {
 
 func wildcardKey(filter string) string { return strings.Trim(lastLevel(filter), "+#") }
 
-// add adds a topic or a filter. It reports false for one that will never match, which must still be removed.
+// add adds a topic or a filter. It reports false for one that will never match; the caller must still remove that one later.
 func (a *announcedTopics) add(text string) bool {
 	if a.count == nil {
 		a.count, a.wildcards = map[string]int{}, map[string][]topic.Filter{}

@@ -206,7 +206,7 @@ func parseAvailability(config object) []availability {
 	return all
 }
 
-// discoveredDevice returns the name and description of an entity's device. An entity without one is its own.
+// discoveredDevice returns the name and description of an entity's device. An entity without a device is its own device.
 func discoveredDevice(path []string, config object) (string, records.DeviceInfo) {
 	device := config.object("device", "dev")
 	info := records.DeviceInfo{

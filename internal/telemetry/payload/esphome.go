@@ -20,7 +20,7 @@ type espHome struct {
 	words      generic
 	devices    map[string]*espDevice // those that have sent more than a status
 	components int
-	// announced has what was said on the topic without the prefix, until the same principal sends a state.
+	// announced holds the updates from the topic without the prefix, until the same principal sends a state.
 	announced map[ownTopic]Update
 }
 
@@ -114,7 +114,7 @@ func (d *espHome) state(m *Message, out *Result) {
 	out.add(u)
 }
 
-// channel keeps components of one name apart. The first one keeps the plain name, so that no channel
+// channel gives distinct channels to components with the same name. The first keeps the plain name, so that no channel
 // is ever renamed or mixed. Retained messages have no order, so among them a sensor comes first.
 func (d *espHome) channel(device *espDevice, b *builder) string {
 	m := b.message

@@ -15,7 +15,7 @@ import (
 // maxNameSize bounds the bytes of a name or topic that a decoder remembers.
 const maxNameSize = 512
 
-// firstRealYear tells a clock that was never set, which begins in 1970 or 2000, from a wrong one.
+// firstRealYear distinguishes a clock that was never set, which begins in 1970 or 2000, from a wrong clock.
 const firstRealYear = 2016
 
 // An object is a decoded JSON object. All its methods accept nil.
@@ -85,7 +85,7 @@ func bareValue(payload []byte) any {
 	return text
 }
 
-// switchState has ON and OFF recorded as 1 and 0.
+// switchState makes ON and OFF be recorded as 1 and 0.
 func switchState(v any) any {
 	if v == "ON" || v == "OFF" {
 		return reading.Switch(textOf(v))
@@ -114,8 +114,8 @@ func newBuilder(m *Message) *builder {
 	return &builder{message: m, Event: reading.NewEvent(message)}
 }
 
-// setTime takes the time of the next readings from a field. A time without an offset,
-// or from a clock that was never set, is usual for these formats, and means arrival.
+// setTime sets the time of the next readings from a field. A time without an offset, or from a clock
+// that was never set, is common in these formats. The time of arrival is used for it.
 func (b *builder) setTime(field string, v any) {
 	b.at = time.Time{}
 	t, ok := reading.ParseTime(v)
@@ -127,7 +127,7 @@ func (b *builder) setTime(field string, v any) {
 	}
 }
 
-// maxDelay is how long a message may seem to have been under way before its sender's clock is doubted.
+// maxDelay is how long a message may seem to have been in transit before its sender's clock is suspected to be wrong.
 const maxDelay = 10 * time.Minute
 
 // checkDelay reports a device that sends at once, and yet has put a much earlier time on a message.
@@ -163,7 +163,7 @@ func (b *builder) addFields(prefix string, fields object, rule fieldRule) {
 	}
 }
 
-// object returns the JSON object in a payload, and reports a payload that is none.
+// object returns the JSON object in a payload. It reports a problem if the payload is not an object.
 func (b *builder) object(payload []byte) object {
 	fields := parseObject(payload)
 	if fields == nil {

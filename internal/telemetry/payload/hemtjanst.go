@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 )
 
-// hemtjanstUnits are the units that the protocol and HomeKit fix, by feature, and HomeKit's names for units.
+// hemtjanstUnits has the units that the protocol and HomeKit define for each feature, and HomeKit's names for units.
 var hemtjanstUnits = map[string]string{
 	"currentTemperature": "°C", "targetTemperature": "°C", "currentRelativeHumidity": "%", "targetRelativeHumidity": "%",
 	"brightness": "%", "batteryLevel": "%", "currentPosition": "%", "targetPosition": "%", "currentAmbientLightLevel": "lx",

@@ -25,7 +25,7 @@ type earlyValues struct {
 type earlyValue struct {
 	payload []byte
 	at      time.Time
-	taken   time.Time // when the announcement arrived that has read it; zero: none has
+	taken   time.Time // the arrival of the announcement that has read it; zero: none has
 }
 
 // keep remembers a message. One that is seen again after a failed batch is kept once.

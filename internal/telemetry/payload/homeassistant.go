@@ -257,7 +257,7 @@ func (d *homeAssistant) Describe(m *Message, out *Result) {
 	}
 }
 
-// describe acts on a device's own message, and not on the config, so that nobody can describe another's device.
+// describe acts on a device's own message, and not on the config, so that nobody can describe somebody else's device.
 func (d *homeAssistant) describe(m *Message, entities []*entity, u *Update) {
 	for _, e := range entities {
 		if !e.described && u.Info == (records.DeviceInfo{}) {

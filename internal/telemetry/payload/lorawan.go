@@ -12,7 +12,7 @@ import (
 // KindNoCodec is the kind of the problem of an uplink whose bytes nothing has decoded.
 const KindNoCodec = "codec"
 
-// addUplink adds what a codec has made of an uplink, and the signal at the gateway that heard it best.
+// addUplink adds the fields that a codec has decoded from an uplink, and the signal at the gateway that received it best.
 // The radio's channels have a prefix, because codecs often have fields named battery or rssi.
 func addUplink(b *builder, decoded object, hasPayload bool, gateways []any) {
 	if decoded == nil && hasPayload {
@@ -38,8 +38,8 @@ func addUplink(b *builder, decoded object, hasPayload bool, gateways []any) {
 	}
 }
 
-// takeDecodedTime removes the time of its readings from what a codec or a decoder has made of an uplink, and sets it.
-// A field that only has such a name, as for a number of minutes, stays a reading.
+// takeDecodedTime removes the time field from a decoded uplink, and uses it as the time of the readings.
+// A field that merely has such a name, for example for a number of minutes, stays a reading.
 func (b *builder) takeDecodedTime(decoded object) {
 	paths := []string{"ts", "time", "timestamp"}
 	if stated := b.message.TimeField; stated != "" && !b.message.WrongClock {
@@ -87,7 +87,7 @@ func (chirpStack) Decode(m *Message, out *Result) {
 	if kind == "rx" { // before version 3.11
 		kind = "up"
 	}
-	// The other events are the network server's own, and no sign of life.
+	// The other events come from the network server itself, and do not show that the device is alive.
 	if len(m.Payload) == 0 || kind != "up" && kind != "join" && kind != "status" && kind != "location" {
 		return
 	}
@@ -156,7 +156,7 @@ func (d *thingsStack) Decode(m *Message, out *Result) {
 	}})
 }
 
-// isNamesake reports whether a name belongs to another device. One that has moved, or was replaced, is not another.
+// isNamesake reports whether a name belongs to another device. A device that has moved, or was replaced, counts as the same.
 func (d *thingsStack) isNamesake(name string, sender endDevice) bool {
 	owner, known := d.owners[name]
 	if sender.application == "" || owner == sender {

@@ -62,7 +62,7 @@ type Update struct {
 	// Info has what the message says about the device; empty fields change nothing. The
 	// description is taken only if the device has none.
 	Info records.DeviceInfo
-	// InfoPublished is set if Info comes from an earlier message, to that one's Published.
+	// InfoPublished is the Published of the earlier message that Info comes from, if it does.
 	InfoPublished time.Time
 	// Units are those of channels, for this and later events.
 	Units map[string]string
@@ -76,7 +76,7 @@ type Request struct {
 	Payload []byte
 }
 
-// A Result is all that a message means.
+// A Result holds everything that a message means.
 type Result struct {
 	Updates  []Update
 	Requests []Request
@@ -101,14 +101,14 @@ func (r *Result) Problem(kind string, lost int, why string) {
 }
 
 // A Decoder reads the messages of one type. One goroutine uses it at a time. After a failure
-// it sees the last messages again, and whatever it remembers must stay bounded.
+// it sees the last messages again. The state that it keeps must stay bounded.
 type Decoder interface {
 	Decode(m *Message, out *Result)
 }
 
 // A Describer is a Decoder that knows names and units for the devices of other types.
 type Describer interface {
-	// Describe adds them to what another Decoder has made of a message.
+	// Describe adds them to another Decoder's result for a message.
 	Describe(m *Message, out *Result)
 }
 

@@ -1,7 +1,7 @@
 package payload
 
-// Room bounds what each decoder of an organisation remembers of announcements. It follows the limit on channels,
-// and so grows with the fleet. A nil Room has the least. It may be changed between messages.
+// Room limits how many announcements each decoder of an organisation remembers. It follows the limit on channels,
+// and so grows with the fleet. A nil Room has the minimum. It may be changed between messages.
 type Room struct {
 	ChannelLimit int64 // org.history_channels
 }

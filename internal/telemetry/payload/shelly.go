@@ -22,7 +22,7 @@ func newShelly(c Config) Decoder {
 	return &shelly{room: c.Room, words: generic{mapping: c.Mapping}, scales: map[string]string{}, untimed: map[string]bool{}}
 }
 
-// Of Gen2 and later: the components and fields that are no readings, and the units of those that are.
+// For Gen2 and later: the components and fields that are not readings, and the units of those that are.
 var (
 	shellyServices = []string{"ts", "sys", "cloud", "mqtt", "ws", "ble", "eth", "script", "knx", "matter", "modbus", "bthome", "zigbee", "plugs_ui", "ht_ui"}
 	shellyMetadata = []string{
@@ -46,7 +46,7 @@ var shellyGen1Units = map[string]string{
 	"sensor.tilt": "°", "sensor.concentration": "ppm",
 }
 
-// shellyGen1Repeats are channels that repeat others, or are no readings.
+// shellyGen1Repeats are channels that repeat others, or are not readings.
 var shellyGen1Repeats = []string{
 	"temperature_f", "ext_temperature_f", "ext_temperatures", "ext_temperatures_f", "ext_humidities",
 	"settings", "sensor.act_reasons", "debug.log",

@@ -115,7 +115,7 @@ func (d *sparkplug) Decode(raw *Message, out *Result) {
 	}
 }
 
-// session returns the Session of the node's birth, or 0 if it is not alive.
+// session returns the Session of the node's birth, or 0 if the node is not alive.
 func (n *edgeNode) session() int64 {
 	if own := n.births[n.name]; own != nil && !own.Dead {
 		return own.Session
@@ -149,7 +149,7 @@ func (b *birth) text() string {
 	return string(encoded)
 }
 
-// readings returns the message's metrics, and reports whether the birth declares all that need it.
+// readings returns the message's metrics, and reports whether the birth declares every metric that needs a declaration.
 func (m sparkplugMessage) readings(b *birth) (Update, bool) {
 	r := metricReader{builder: newBuilder(m.Message), birth: b}
 	r.read(metric{timestamp: m.timestamp}, m.metrics)

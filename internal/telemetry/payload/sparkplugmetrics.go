@@ -14,9 +14,9 @@ import (
 type birth struct {
 	Aliases map[uint64]string     `json:"aliases,omitempty"`
 	Metrics map[string]metricType `json:"metrics,omitempty"`
-	// Since is when these declarations first arrived, in Unix milliseconds. An earlier message had others.
+	// Since is when these declarations first arrived, in Unix milliseconds. An earlier message used other declarations.
 	Since int64 `json:"since"`
-	// Session is when the edge node's birth arrived. A device's birth is valid while it has the node's.
+	// Session is when the edge node's birth arrived. A device's birth is valid while its Session equals the node's.
 	Session int64 `json:"session"`
 	// BdSeq pairs an edge node's birth with its death.
 	BdSeq *uint64 `json:"bd_seq,omitempty"`

@@ -27,7 +27,7 @@ const (
 	typeBoolean  = 11
 	typeString   = 12
 	typeDateTime = 13
-	// The array of each of these types has this much more as its number.
+	// The number of an array type is the number of its item type plus arrayOffset.
 	arrayOffset = 21
 )
 

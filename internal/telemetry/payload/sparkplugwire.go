@@ -231,7 +231,7 @@ func parseProperty(message []byte) (v any, err error) {
 	return v, err
 }
 
-// rebirthPayload returns the command that has an edge node send its births again.
+// rebirthPayload returns the command that asks an edge node to send its births again.
 func rebirthPayload(now time.Time) []byte {
 	number := func(b []byte, id protowire.Number, v uint64) []byte {
 		return protowire.AppendVarint(protowire.AppendTag(b, id, protowire.VarintType), v)

@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
-// tasmota reads the messages of Tasmota. It goes by a topic's last level, which no FullTopic changes.
+// tasmota reads the messages of Tasmota. It uses a topic's last level, which no FullTopic setting changes.
 type tasmota struct {
 	Config
 	words generic
@@ -95,7 +95,7 @@ func tasmotaVersion(text string) string {
 	return version
 }
 
-// addTasmotaState records on arrival. The same channels also come without a time, and two clocks would reorder them.
+// addTasmotaState records readings at their arrival time. The same channels also come without a time, and two clocks would reorder them.
 func addTasmotaState(b *builder, fields object) {
 	b.at = time.Time{}
 	for _, name := range fields.names() {

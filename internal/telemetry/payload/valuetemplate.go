@@ -31,7 +31,7 @@ type templateFilter struct {
 var (
 	templateStart = regexp.MustCompile(`^\{\{-?\s*value(_json)?\b`)
 	templateStep  = regexp.MustCompile(`^(?:\.([A-Za-z_]\w*)|\[\s*'([^'\\]*)'\s*\]|\[\s*"([^"\\]*)"\s*\]|\[(\d{1,6})\]|\.(\d{1,6}))`)
-	// A default stands in for a missing value. That is no reading, so its argument does not matter.
+	// A default stands in for a missing value. That is not a reading, so its argument does not matter.
 	templateCall = regexp.MustCompile(`^\s*\|\s*(?:(float|int|default)\b(?:\(\s*(?:default\s*=\s*)?(?:[-\w.]*|'[^']*'|"[^"]*")\s*\))?` +
 		`|(round)\b(?:\(\s*(\d?)\s*\))?|(is_defined|trim|lower|upper|abs)\b(?:\(\))?)`)
 	templateEnd = regexp.MustCompile(`^\s*-?\}\}$`)

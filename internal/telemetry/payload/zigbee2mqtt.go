@@ -33,7 +33,7 @@ func newZigbee2MQTT(c Config) Decoder {
 	return &zigbee2MQTT{room: c.Room, words: generic{mapping: c.Mapping}, devices: map[string]*zigbeeDevice{}}
 }
 
-// zigbeeMetadata are the fields of a state that are no readings.
+// zigbeeMetadata are the fields of a state that are not readings.
 var zigbeeMetadata = []string{"last_seen", "elapsed", "device", "update", "update_available"}
 
 // Decode implements Decoder.
@@ -126,8 +126,8 @@ func (d *zigbee2MQTT) state(m *Message, name string, out *Result) {
 	out.add(u)
 }
 
-// addState adds a state at its last_seen, so that one from the bridge's cache is no new reading.
-// Another state with the same last_seen is the result of a command, which happens now.
+// addState adds a state at its last_seen, so that a state from the bridge's cache is not a new reading.
+// A different state with the same last_seen is the result of a command, and gets the current time.
 func (z *zigbeeDevice) addState(b *builder, payload []byte, fields object) {
 	if fields == nil {
 		b.object(payload) // reports it
@@ -177,7 +177,7 @@ func (d *zigbee2MQTT) bridge(m *Message, out *Result) {
 	}
 }
 
-// leave takes a device offline that is no longer in the network under a name.
+// leave marks a device as offline when it is no longer in the network under a name.
 func (d *zigbee2MQTT) leave(name string, out *Result) {
 	if d.devices[name] != nil {
 		*d.devices[name] = zigbeeDevice{} // if it joins again, it starts afresh
@@ -185,7 +185,7 @@ func (d *zigbee2MQTT) leave(name string, out *Result) {
 	}
 }
 
-// leaveUnlisted takes the devices offline that the bridge's list lacks.
+// leaveUnlisted marks the devices that are missing from the bridge's list as offline.
 func (d *zigbee2MQTT) leaveUnlisted(items []any, out *Result) {
 	if items == nil {
 		return // it is no list

@@ -22,9 +22,9 @@ var timeLayouts = [...]string{
 	"2006-01-02T15:04:05 UTC", "2006-01-02T15:04Z07:00", "20060102T150405Z0700",
 }
 
-// A Clock is what is known of a source whose times are wrong. The zero Clock knows nothing.
+// A Clock holds the state for a source whose times are wrong. The zero Clock knows nothing.
 //
-// Many devices send their uptime in milliseconds as a timestamp. On the 20th day, that passes for
+// Many devices send their uptime in milliseconds as a timestamp. On the 20th day, that looks like
 // a time in seconds within the last year. A Clock recognises it as the same counter.
 type Clock struct {
 	count   float64 // the last number that was not a plausible time
@@ -61,7 +61,7 @@ func (c *Clocks) remember(key uint64, clock Clock) {
 		c.of = map[uint64]Clock{}
 	}
 	if len(c.of) >= maxClocks {
-		for other := range c.of { // any one; it is known again with its next event
+		for other := range c.of { // evict any one; its next event restores it
 			delete(c.of, other)
 			break
 		}
@@ -69,7 +69,7 @@ func (c *Clocks) remember(key uint64, clock Clock) {
 	c.of[key] = clock
 }
 
-// maxUptimeLead is how much more than the time between their arrivals two uptimes may differ,
+// maxUptimeLead is how much the difference of two uptimes may exceed the time between their arrivals,
 // because messages wait in devices.
 const maxUptimeLead = time.Hour
 
@@ -191,8 +191,8 @@ func timeIn(fields map[string]any) (string, time.Time) {
 // smallestTime is in September 2001, as seconds since 1970.
 const smallestTime = 1e9
 
-// isTimeField reports whether a field is meant as the event's time. With capital letters, a small
-// number is not: a machine's "Time": 35 is more likely a duration, and stays a channel.
+// isTimeField reports whether a field is meant as the event's time. A small number under a name with capital
+// letters is not: a machine's "Time": 35 is more likely a duration, and stays a channel.
 func isTimeField(name string, v any) bool {
 	for _, known := range timeFields {
 		if len(name) != len(known) || !strings.EqualFold(name, known) {

@@ -33,11 +33,11 @@ func (f *flatField) value() any {
 	return f.other
 }
 
-// A fieldName is a name with what follows from it alone.
+// A fieldName is a name with the properties that follow from the name alone.
 type fieldName struct {
 	text    string
 	time    bool // it is one of timeFields
-	special bool // the event needs the general way
+	special bool // the event needs the general parser
 }
 
 func newFieldName(text string) *fieldName {
@@ -102,7 +102,7 @@ func (e *Event) addFlat(text []byte) bool {
 	return true
 }
 
-// needsDigits reports whether a number is to be kept as it is written, which the reader has not done.
+// needsDigits reports whether a number must be kept as it was written. The reader does not keep that form.
 func (r *flatReader) needsDigits(meanings Meanings) bool {
 	return len(meanings) > 0 && slices.ContainsFunc(r.fields, func(f flatField) bool {
 		m := meanings.Of(f.name.text)
@@ -110,7 +110,7 @@ func (r *flatReader) needsDigits(meanings Meanings) bool {
 	})
 }
 
-// release returns r to the pool, without anything of the payload.
+// release returns r to the pool, after dropping its references to the payload.
 func (r *flatReader) release() {
 	clear(r.fields)
 	r.scanner, r.fields, r.time, r.named = scanner{}, r.fields[:0], flatField{}, 0

@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 )
 
-// This file finds input that probably means something else than what is recorded. It changes no
+// This file finds input whose meaning probably differs from how it is recorded. It changes no
 // value: it reports a guess, with the command that settles it.
 
 // maxGuesses bounds the problems of one event, beyond which no guess is added.
@@ -41,7 +41,7 @@ func (e *Event) command(channel string, flags ...string) string {
 	return "keepmq type channel " + safetext.ShellWords(words...)
 }
 
-// guess reports something about a channel that holds for all devices of its type. text continues a sentence about it.
+// guess reports a guess about a channel that applies to all devices of its type. text continues a sentence about the channel.
 func (e *Event) guess(kind, channel, text string) {
 	if len(e.Problems) >= maxGuesses {
 		return
@@ -116,7 +116,7 @@ func namesDiffer(l List, items []any) bool {
 	return l.Value != "" || slices.ContainsFunc(items, func(item any) bool { return nameOf(item) != nameOf(items[0]) })
 }
 
-// guessItems goes by the first item of a list.
+// guessItems guesses a List from the first item of a list.
 func (e *Event) guessItems(items []any) List {
 	if len(items) == 0 {
 		return List{}
@@ -136,7 +136,7 @@ func (e *Event) guessItems(items []any) List {
 		Name:  fieldLike(item, nameWords, func(v any) bool { return isText(v) || isNumber(v) }),
 		Value: fieldLike(item, valueWords, func(any) bool { return true }),
 		Time:  cmp.Or(fieldLike(item, timeWords, looksLikeTime), fieldLike(item, []string{""}, e.isRecent)),
-		// Gateways disagree on whether 0 is good, so only what is clear is taken for a quality.
+		// Gateways disagree on whether 0 is good, so only an unambiguous value counts as a quality.
 		Quality: fieldLike(item, qualityWords, func(v any) bool { return v == any(false) || GoodQuality(v) }),
 	}
 	if l.Time == l.Name || l.Time == l.Value {

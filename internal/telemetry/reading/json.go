@@ -34,7 +34,7 @@ func decodeJSON(text []byte) (v any, ok bool) {
 	}))
 }
 
-// decodeExactly keeps numbers as they are written. So 1e999 spoils only itself.
+// decodeExactly keeps numbers as they are written, so that 1e999 invalidates only its own field.
 func decodeExactly(text []byte) (v any, ok bool) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()

@@ -8,7 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 )
 
-// ListKey takes the place of a field's name if the list is an object, and stands for each item's key.
+// ListKey replaces a field's name if the list is an object, and stands for each item's key.
 const ListKey = "@key"
 
 // A List says where the items of a list of readings have their parts. Each is a path with dots.
@@ -59,7 +59,7 @@ func ParseList(text string) (List, error) {
 	return l, l.check()
 }
 
-// String writes what ParseList reads.
+// String writes a List in the form that ParseList reads.
 func (l List) String() string {
 	var words []string
 	for _, p := range l.parts() {

@@ -18,7 +18,7 @@ const (
 	lastGoodQuality  = 255
 )
 
-// GoodQuality reports whether a quality says that its value can be believed.
+// GoodQuality reports whether a quality marks its value as reliable.
 func GoodQuality(v any) bool {
 	word := strings.ToLower(strings.TrimSpace(writtenAs(v)))
 	code := countOf(v)

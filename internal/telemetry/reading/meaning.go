@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 )
 
-// A Kind is what the values of a channel are.
+// A Kind classifies the values of a channel.
 type Kind string
 
 // The kinds. They are stored, and appear in the API.
@@ -35,7 +35,7 @@ const (
 // OnChange states that a value is sent only when it changes, and so holds until the next one.
 const OnChange = "on-change"
 
-// WholePayload takes the place of a channel's name for a payload that is itself a list.
+// WholePayload replaces a channel's name for a payload that is itself a list.
 const WholePayload = "."
 
 // Limits of a Meaning.
@@ -45,7 +45,7 @@ const (
 	maxInterval = 366 * 24 * time.Hour
 )
 
-// A Meaning is what a device type states about a channel, so that nothing has to be guessed.
+// A Meaning holds a device type's statements about a channel, so that nothing has to be guessed.
 // The zero value states nothing. Its JSON form is stored.
 type Meaning struct {
 	Kind Kind `json:"kind,omitempty"`
@@ -130,7 +130,7 @@ func (m Meaning) Check() error {
 	return m.List.check()
 }
 
-// Meanings are what one device type states, by channel. They are not changed once they are in use.
+// Meanings are the statements of one device type, by channel. They are not changed once they are in use.
 type Meanings map[string]*Meaning
 
 // TypeMeanings has the Meanings of an organisation's device types.
@@ -147,7 +147,7 @@ func WithoutBrackets(channel string) string {
 	return brackets.ReplaceAllString(channel, "")
 }
 
-// Of returns what is stated about a channel, or nil. What is stated about rpm also holds for rpm[0].
+// Of returns the Meaning of a channel, or nil. The Meaning of rpm also applies to rpm[0].
 func (all Meanings) Of(channel string) *Meaning {
 	if len(all) == 0 {
 		return nil

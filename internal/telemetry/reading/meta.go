@@ -16,16 +16,16 @@ const MetaField = "$meta"
 // MaxUnit is how many bytes a unit may have.
 const MaxUnit = 20
 
-// EmptyText is how a text without characters is stored, because an empty Text marks a
-// number. It is a byte order mark, which is no part of a text.
+// EmptyText is the stored form of an empty text, because an empty Text marks a
+// number. It is a byte order mark, which is never part of a text.
 const EmptyText = "\uFEFF"
 
-// Meta says what plain JSON cannot about the fields at the top of an event.
+// Meta holds information about an event's top-level fields that plain JSON cannot express.
 type Meta struct {
 	// Texts are recorded as they are, also if they are empty or look like numbers.
 	Texts []string          `json:"texts,omitempty"`
 	Units map[string]string `json:"units,omitempty"`
-	// Earlier has how long before the event's time a value was measured.
+	// Earlier says how long before the event's time each value was measured.
 	Earlier map[string]time.Duration `json:"earlier_ns,omitempty"`
 }
 
@@ -107,7 +107,7 @@ func (e *Event) setUnit(values []Value, unit string) {
 }
 
 // timeOfField returns the time of a value that is earlier than its event, or the zero time
-// if it has none that can be true.
+// if it has no plausible time.
 func (e *Event) timeOfField(name string, at time.Time, earlier time.Duration) time.Time {
 	if at.IsZero() || earlier == 0 {
 		return at

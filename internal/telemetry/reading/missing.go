@@ -61,7 +61,7 @@ func (e *Event) signedBits(channel string) int {
 	return bits
 }
 
-// hexDigits returns those of a value in hex, or "".
+// hexDigits returns the digits of a hexadecimal value, or "".
 func hexDigits(text string) string {
 	if text == "" || isDecimal(strings.TrimPrefix(text, "-")) {
 		return ""

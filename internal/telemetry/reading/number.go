@@ -13,8 +13,8 @@ const maxExact = 1 << 53
 // maxDigits is more than any finite float64 has before its point. Reading a big integer takes quadratic time.
 const maxDigits = 400
 
-// ParseNumber is strconv.ParseFloat that keeps the digits of 64-bit integers: such a one is
-// exactly number+residue. exact is false if a larger whole number was rounded.
+// ParseNumber is like strconv.ParseFloat, but keeps the digits of 64-bit integers: such an integer
+// is exactly number+residue. exact is false if a larger whole number was rounded.
 func ParseNumber(text string) (number float64, residue int16, exact bool, err error) {
 	number, err = strconv.ParseFloat(text, 64)
 	if err != nil || math.Abs(number) < maxExact || len(text) > maxDigits {
@@ -42,7 +42,7 @@ func splitInteger(whole *big.Int) (number float64, residue int16, exact bool) {
 	return number, int16(nearest.Sub(whole, nearest).Int64()), true
 }
 
-// IsLongInteger reports whether a number is a 64-bit integer of a size at which floats skip some.
+// IsLongInteger reports whether a number is a 64-bit integer in the range where floats cannot represent every integer.
 func IsLongInteger(number float64, residue int16) bool {
 	size := math.Abs(number)
 	return size >= maxExact && (size < 1<<64 || size == 1<<64 && residue != 0)

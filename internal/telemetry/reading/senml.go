@@ -23,7 +23,7 @@ var (
 	senMLOthers = []string{"bt", "t", "bv", "bs", "s", "ut", "bver"} // all are numbers
 )
 
-// relativeTimes is the SenML time from which on seconds count from 1970, and not from now.
+// relativeTimes is the smallest SenML time that counts seconds from 1970. Smaller times count from now.
 const relativeTimes = 1 << 28
 
 // maxSenMLDigits bounds a number that is kept as it is written. A base is read again for each record.
@@ -32,8 +32,8 @@ const maxSenMLDigits = 40
 // A senMLRecord has the fields of one record by their names in JSON.
 type senMLRecord map[string]any
 
-// senMLRecords returns the records of a list that is a SenML pack: it has a name for every value, and only
-// SenML's fields unless a base field proves what it is. labels translates keys, and may be nil.
+// senMLRecords returns the records of a list if it is a SenML pack. A pack has a name for every value, and only
+// SenML's fields, unless a base field proves that it is SenML. labels translates keys, and may be nil.
 func senMLRecords(list []any, labels map[string]string) (records []senMLRecord, ok bool) {
 	named, hasBase, extended := false, false, false
 	for _, item := range list {
@@ -136,7 +136,7 @@ func (r senMLRecord) unit(base senMLRecord) string {
 	return unit
 }
 
-// channel returns the record's name. Records without one of their own may differ only in
+// channel returns the record's name. Records without their own name may differ only in
 // their units, as in the RFC's example of a humidity with a position.
 func (r senMLRecord) channel(base senMLRecord) string {
 	shorten := func(s string) string { return s[:min(len(s), MaxName+1)] } // still too long, but cheap to repeat
@@ -180,7 +180,7 @@ func isNumber(v any) bool {
 // floatOf returns a number, or 0 for anything else.
 func floatOf(v any) float64 {
 	if text, ok := v.(json.Number); ok {
-		n, _ := text.Float64() // too large a one is infinite
+		n, _ := text.Float64() // a number that is too large becomes infinite
 		return n
 	}
 	n, _ := v.(float64)

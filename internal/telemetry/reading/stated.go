@@ -41,7 +41,7 @@ func writtenAs(v any) string {
 	return ""
 }
 
-// stated returns a value as its channel's Meaning has it, or nil if it is no reading.
+// stated converts a value according to its channel's Meaning. It returns nil if the value is not a reading.
 func (e *Event) stated(channel string, v any, m *Meaning) any {
 	written := writtenAs(v)
 	if written == "" {

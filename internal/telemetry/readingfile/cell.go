@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// A cellKind is what a cell holds, as far as it can tell without the rest of its channel.
+// A cellKind classifies a cell, as far as that is possible without the rest of its channel.
 type cellKind uint8
 
 const (
@@ -32,7 +32,7 @@ var (
 	booleans = map[string]string{"true": "1", "false": "0", "wahr": "1", "falsch": "0", "vrai": "1", "faux": "0"}
 	failures = wordSet(`nan -nan +nan -inf +inf -infinity +infinity ∞ -∞ +∞ 1.#inf -1.#inf 1.#qnan -1.#ind -nan(ind)
 		#n/a #div/0! #value! #ref! #name? #num! #null! #nv #wert! #bezug! #zahl!`)
-	// placeholders include what export writes without an apostrophe, if a device sent it as a text.
+	// placeholders include the words that export writes without an apostrophe if a device sent them as texts.
 	placeholders = wordSet(`nan% inf infinity ovf null nil none undefined n/a n.a. na k.a. unavailable unknown - -- --- – — ? \n`)
 
 	withPoint = regexp.MustCompile(`^[-+]?(?:(?:\d+|[1-9]\d{0,2}(?:[, '’]\d{3})+|[1-9]\d?(?:,\d\d)+,\d{3})(?:\.\d*)?|\.\d+)(?:[eE][-+]?\d+)?$`)
@@ -171,7 +171,7 @@ func plainCharacters(text string) string {
 
 // A decimalSurvey finds a file's decimal mark.
 type decimalSurvey struct {
-	proved   string // by the first number that can be read in one way only; one against it is a mistake
+	proved   string // by the first number that can be read in only one way; a number that contradicts it is a mistake
 	doubtful string // the first number whose value depends on the mark
 }
 

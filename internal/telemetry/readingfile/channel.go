@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
-// A streamKey is what a row says about whose values it has.
+// A streamKey holds the parts of a row that say whose values it has.
 type streamKey struct {
 	sheet  string
 	group  int

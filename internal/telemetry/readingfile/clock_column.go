@@ -10,9 +10,9 @@ import (
 	"unicode"
 )
 
-// Utilities write the date in one column and the time of day in another, under any title. A column of
-// times of day is taken for that if its title says that an interval starts or ends there, or if it tells
-// rows of one date apart. So the sunrise in a file of days stays a value.
+// Utility companies write the date in one column and the time of day in another, under any title. A column
+// of times of day is used as the row's time if its title says that an interval starts or ends there, or if
+// it distinguishes rows of one date. So the sunrise in a file of days stays a value.
 
 var (
 	startWords = wordSet("start starttime begin beginning from von ab beginn startzeit début debut inicio desde inizio van")
@@ -22,7 +22,7 @@ var (
 	// clockRange matches an interval such as 10:00 - 10:15, and captures its start.
 	clockRange = regexp.MustCompile(`^(\d\d?:\d\d) ?[-–] ?\d\d?:\d\d$`)
 
-	// errClockFound ends a first pass that has to start again, as it took a time of day for a value.
+	// errClockFound ends a first pass that has to start again, because it mistook a time of day for a value.
 	errClockFound = errors.New("a column has the time of day")
 )
 
@@ -32,7 +32,7 @@ func hasWord(title string, words map[string]bool) bool {
 	return slices.ContainsFunc(parts, func(part string) bool { return words[part] })
 }
 
-// findInterval takes the start of an interval as the time of a header that has no other, as in von;bis;kWh.
+// findInterval uses the start of an interval as the time if a header has no other time, as in von;bis;kWh.
 func (t *table) findInterval(columns []role) {
 	if slices.Contains(columns, timeRole) || slices.Contains(columns, dateRole) {
 		return

@@ -22,7 +22,7 @@ var (
 	orderWords   = []string{"day first", "month first", "year first"}
 )
 
-// An openDate is a date that does not say by itself which of its numbers is which.
+// An openDate is a date in which the order of day, month and year is ambiguous.
 type openDate struct {
 	open      bool
 	numbers   [3]int
@@ -253,8 +253,8 @@ func (s *dateSurvey) decide() (order dateOrder, assumed bool, err error) {
 	return 0, false, &Question{Option: "dates", Answers: answers, Text: fmt.Sprintf("Is %s %s?", quote(example), strings.Join(choices, " or "))}
 }
 
-// yearFirstUnlikely compares the periods that the file covers in both orders: in the wrong
-// one, successive days become years. Without dashes, the year is last unless that speaks against it.
+// yearFirstUnlikely compares the periods that the file covers in both orders: in the wrong order,
+// successive days become years. Without dashes, the year is last unless the periods contradict that.
 func (s *dateSurvey) yearFirstUnlikely(other dateOrder) bool {
 	period := s.latest[yearFirst] - s.earliest[yearFirst]
 	otherPeriod := s.latest[other] - s.earliest[other]

@@ -22,7 +22,7 @@ var (
 	sheetNumber = regexp.MustCompile(`^-?\d+(?:[.,]\d+)?(?:E[-+]\d+)?$`)
 )
 
-// recogniseDownload finds the column with the exact time, and takes the roles from the columns that only explain others.
+// recogniseDownload finds the column with the exact time, and removes the roles of the columns that only explain others.
 func (t *table) recogniseDownload(columns []role, o *Options) {
 	exact := max(t.find("Exact time"), t.find("Exact start"))
 	if exact == none || o.TimeColumn != "" {
@@ -71,7 +71,7 @@ func (w *walker) useExactTime() {
 		return
 	}
 	shown, exact := r.times[0], w.file.readTime("", cell)
-	// A spreadsheet may have saved the other without its seconds, and with a date in its own order.
+	// A spreadsheet may have saved the other time without its seconds, and with a date in its own order.
 	apart := exact.seconds - shown.seconds
 	if shown.date.open {
 		apart %= day

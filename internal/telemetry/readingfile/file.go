@@ -1,8 +1,8 @@
 // Package readingfile reads files of readings as people have them: CSV from loggers,
 // spreadsheets and other products, xlsx workbooks, and Parquet.
 //
-// It streams a file three times, so its memory depends on the number of channels only. The
-// first pass finds what no single cell can tell, such as the order of dates and the units of
+// It streams a file three times, so its memory depends only on the number of channels. The
+// first pass finds facts that no single cell shows, such as the order of dates and the units of
 // a channel. The second looks for mistakes. The third sends the readings, and accounts for
 // every row and every value.
 package readingfile
@@ -31,7 +31,7 @@ const (
 	maxMistakes      = 20              // that are reported
 )
 
-// Options say what a file cannot say by itself.
+// Options give information that a file does not contain.
 type Options struct {
 	Device       string            // for rows without one
 	DeviceColumn string            // its title, if that is not a usual one
@@ -120,7 +120,7 @@ type File struct {
 	stated    map[[2]string]Statement // by device and channel
 	isApplied bool                    // the channels' own units are known
 
-	// What the first pass finds.
+	// Results of the first pass.
 	header         Place // the last one
 	isExport       bool  // or a download
 	separator      byte  // of a CSV file
@@ -134,7 +134,7 @@ type File struct {
 	lastStream     *stream
 	sheetsWithRows map[string]bool
 
-	// What the second pass finds.
+	// Results of the second pass.
 	channels    []*channel
 	namingNotes notes
 	renamed     map[string]bool // the keys of Options.Rename that were used
@@ -143,8 +143,8 @@ type File struct {
 }
 
 // Check reads a whole file without sending anything. Its error is a *Question, Mistakes, or
-// that of the reader. It calls progress with the share of its work that is done, and stops
-// if that returns an error.
+// the reader's error. It calls progress with the share of its work that is done, and stops
+// if progress returns an error.
 func Check(file *io.SectionReader, o Options, progress func(float64) error) (*File, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
@@ -212,7 +212,7 @@ type surveyor struct {
 	nameBytes int
 }
 
-// A markEvidence is a cell that tells something new about the decimal mark of its column.
+// A markEvidence is a cell that gives new evidence about the decimal mark of its column.
 type markEvidence struct {
 	column *streamColumn
 	cell   cell

@@ -14,7 +14,7 @@ const maxTitleRows = 50
 // none is the index of a column that a table does not have.
 const none = -1
 
-// A role is what a column holds.
+// A role says which kind of data a column holds.
 type role uint8
 
 const (
@@ -164,7 +164,7 @@ func (t *table) valueColumns() (n int) {
 	return n
 }
 
-// assignRoles returns what each column holds by its title.
+// assignRoles returns the role of each column, based on its title.
 func (t *table) assignRoles(o *Options) []role {
 	columns := make([]role, len(t.titles))
 	for i, title := range t.titles {

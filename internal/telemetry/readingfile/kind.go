@@ -58,12 +58,12 @@ func (s *spellings) merge(other spellings) {
 func (s *spellings) areSerials() bool { return s.codes > 0 && s.width >= serialLength }
 
 // areTexts reports whether the cells that look like numbers are texts too. Words such as "offline" and a
-// few error codes do not make texts of the measurements between them.
+// few error codes do not turn the measurements between them into texts.
 func (s *spellings) areTexts() bool {
 	return s.areSerials() || s.codes > s.plain+s.doubtful || s.plain == 0 && s.codes+s.words >= max(s.doubtful, 1)
 }
 
-// mayBeName reports whether a cell loses something as a number, in a column that leaves room for doubt.
+// mayBeName reports whether a cell would lose information as a number, in a column whose kind is in doubt.
 func (s *spellings) mayBeName(text string) bool {
 	if s.codes == 0 && s.doubtful < max(s.plain, 1) {
 		return false
@@ -93,8 +93,8 @@ func hasBareExponent(text string) bool {
 	return len(whole) > 1 && len(rest) > 1 && (rest[0] == 'E' || rest[0] == 'e') && isDigits(rest[1:])
 }
 
-// decideKinds finds the channels that hold only texts. A device has one serial number, so those
-// show only in the cells of all devices together.
+// decideKinds finds the channels that hold only texts. A device has only one serial number, so serial
+// numbers can be recognised only from the cells of all devices together.
 func (f *File) decideKinds() {
 	byName := map[string]spellings{}
 	for _, c := range f.channels {
@@ -115,7 +115,7 @@ func (f *File) decideKinds() {
 	}
 }
 
-// A Statement is what a device's type, or its history, states about one of a file's channels.
+// A Statement holds the facts that a device's type, or its history, gives about one of a file's channels.
 type Statement struct {
 	Device, Channel string // as Channels names them
 	Kind            reading.Kind
@@ -126,7 +126,7 @@ type Statement struct {
 	Earlier []EarlierUnit // oldest first
 }
 
-// Apply checks the file again with the kinds and units that its channels have. An export says itself what its values are.
+// Apply checks the file again with the kinds and units that its channels have. An export states the kinds of its values itself.
 func (f *File) Apply(all []Statement, progress func(float64) error) error {
 	f.isApplied = true
 	namesUnits := slices.ContainsFunc(f.channels, func(c *channel) bool { return len(c.units)+len(c.named) > 0 })

@@ -96,7 +96,7 @@ func (r *row) unitOf(c column) string {
 		return c.unit
 	}
 	symbol := knownUnit(strings.Trim(cell, "[]()"))
-	// Beside columns with titles of their own, a unit may also be a flat or a machine.
+	// Next to columns with their own titles, a "unit" may also be an apartment or a machine.
 	if symbol == "" && c.title == "" && len(cell) <= 16 && !strings.ContainsAny(cell, " 0456789") && parseCell(cell).kind == textCell {
 		return cell
 	}
@@ -117,7 +117,7 @@ func (w *walker) readUnitsRow() {
 	}
 }
 
-// A caption is what the lines above a header say, as in "Unit: Wh" or "Time zone;Europe/Berlin".
+// A caption holds the information in the lines above a header, as in "Unit: Wh" or "Time zone;Europe/Berlin".
 type caption struct{ unit, zone string }
 
 func (c *caption) add(r *record) {
@@ -131,7 +131,7 @@ func (c *caption) add(r *record) {
 	}
 }
 
-// applyTo gives a table what its own titles leave open.
+// applyTo fills in the unit and the zone where a table's own titles do not give them.
 func (c caption) applyTo(t *table, o *Options) {
 	for i := range t.groups {
 		g := &t.groups[i]

@@ -32,10 +32,10 @@ var (
 		eastern pacific`)
 )
 
-// A namedZone is what a file says about the zone of its times.
+// A namedZone is the time zone that a file names for its times.
 type namedZone struct {
 	text string // as the file has it
-	// zone is nil if the name does not tell. Only Options.Zone can then.
+	// zone is nil if the name is ambiguous or unknown. Only Options.Zone can decide then.
 	zone *localZone
 	// region, unless it is nil, is another way to understand the name. Times for which the two differ are in doubt.
 	region *localZone
@@ -71,7 +71,7 @@ func zoneIn(text string, o *Options) *namedZone {
 	return nil
 }
 
-// vagueZone takes the owner's zone for a name that does not tell, if she has given one or this computer's has that name.
+// vagueZone uses the owner's zone for an ambiguous name, if the owner has given a zone or this computer's zone has that name.
 func vagueZone(text string, o *Options) *namedZone {
 	z := &namedZone{text: text}
 	winter, summer := seasons(o.Zone, o.Now)
@@ -116,7 +116,7 @@ func sameOffsets(a, b *time.Location, now time.Time) bool {
 	return offsets(a) == offsets(b)
 }
 
-// zoneOf returns the zone of a row's time that has no offset. clock is what the zone's clock showed.
+// zoneOf returns the zone of a row's time that has no offset. clock is the wall-clock time in that zone.
 func (p *pass) zoneOf(r *row, group int, clock int64) (*localZone, error) {
 	named := r.table.groups[group].zone
 	if cell := r.cell(r.table.zone); cell != "" {

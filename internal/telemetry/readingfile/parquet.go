@@ -67,7 +67,7 @@ func openParquet(file *io.SectionReader) (_ source, err error) {
 	return &parquetFile{f}, nil
 }
 
-// timeUnit returns what the column time counts. A program that rewrites an export may change it.
+// timeUnit returns the unit of the column time. A program that rewrites an export may change it.
 func (p *parquetFile) timeUnit() time.Duration {
 	name := p.file.Schema().Fields()[0].Type().String()
 	switch {

@@ -284,10 +284,10 @@ func (p *pass) addCell(r *row, index int, unit string, c *channel, at time.Time)
 	return nil
 }
 
-// maxSameTime is how many values at one time a channel remembers, to notice that one returns.
+// maxSameTime is how many values with the same time a channel remembers, to detect a repeated one.
 const maxSameTime = 16
 
-// noteSameTime says what becomes of several values at one time, as an alert does for events.
+// noteSameTime adds a note on how several values with the same time are handled, as an alert does for events.
 func (p *pass) noteSameTime(r *row, c *channel, v reading.Value) {
 	if v.Time != c.last.Time || v.Nanos != c.last.Nanos {
 		c.sameTime = nil

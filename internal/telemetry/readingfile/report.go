@@ -15,8 +15,8 @@ const (
 
 // A Report accounts for a file.
 type Report struct {
-	// Rows are those below a header that are not empty. One is stored if any of its readings
-	// is, and else already there if any is.
+	// Rows are the non-empty rows below a header. A row counts as stored if any of its readings
+	// is stored, and otherwise as already there if any reading is already there.
 	Rows Counts `json:"rows"`
 	// Readings are the cells with values in the rows that have a time.
 	Readings Counts    `json:"readings"`
@@ -111,8 +111,8 @@ type notes struct {
 	byTopic map[string]int
 }
 
-// count adds a case to a topic, and reports whether the topic has a note. It saves the
-// caller the work of wording one.
+// count adds a case to a topic, and reports whether the topic already has a note. If so,
+// the caller need not compose one.
 func (n *notes) count(at Place, topic string) bool {
 	i, ok := n.byTopic[topic]
 	if !ok && len(n.all) > maxNotes {

@@ -13,7 +13,7 @@ import (
 const batchSize = 20_000
 
 // A Store stores readings, and returns the outcome of each. With an error, it returns the
-// outcomes of those at the start that it has dealt with. Calls do not overlap.
+// outcomes of the first readings, which it has processed. Calls do not overlap.
 type Store func([]reading.Row) ([]reading.Outcome, error)
 
 // Send passes the file's readings to store in batches, each sorted by channel. With an error,
@@ -93,8 +93,8 @@ func (s *sender) add(r *row, x reading.Row) {
 	s.batch = append(s.batch, pending{Row: x, at: r.Place, row: r.index})
 }
 
-// endRow stores a full batch. The rows at the last time stay behind, so that values at one
-// time are in one batch, where their order can be reversed.
+// endRow stores a full batch. It holds back the rows with the last time, so that values with the
+// same time are in one batch, where their order can be reversed.
 func (s *sender) endRow() error {
 	if len(s.batch) < batchSize {
 		return nil

@@ -122,7 +122,7 @@ func (s *sequence) turn(key int64) (row int, newestFirst, ok bool) {
 	return at, newestFirst, against == 1
 }
 
-// isSecondHour tells whether a row of a sequence belongs to the second of two repeated hours.
+// isSecondHour reports whether a row of a sequence belongs to the second of two repeated hours.
 func (f *File) isSecondHour(s *sequence, key int64, row int) (second, settled bool) {
 	turn, newestFirst, ok := s.turn(key)
 	if !ok && f.isSorted() && f.all.hours[key] != nil && f.all.hours[key].same != f.all.hours[key].rows-1 {
@@ -137,7 +137,7 @@ func (f *File) isSecondHour(s *sequence, key int64, row int) (second, settled bo
 // isSorted reports whether all rows of the file are in one order of time.
 func (f *File) isSorted() bool { return (f.all.forward == 0) != (f.all.back == 0) }
 
-// askAboutRepeatedHours returns a question if the order of the rows leaves a time open.
+// askAboutRepeatedHours returns a question if the order of the rows leaves a time ambiguous.
 func (f *File) askAboutRepeatedHours() error {
 	var open *repeatedHour
 	for _, s := range f.streams {

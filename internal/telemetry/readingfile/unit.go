@@ -58,7 +58,7 @@ var units = func() map[string]unit {
 	return all
 }()
 
-// looksLikeUnit reports whether what follows a number can be its unit. An unknown one must
+// looksLikeUnit reports whether the text after a number can be its unit. An unknown unit must
 // be a single word after a blank, so that 1st and 3f2a stay texts.
 func looksLikeUnit(symbol string, afterBlank bool) bool {
 	if _, known := units[symbol]; known {
@@ -69,7 +69,7 @@ func looksLikeUnit(symbol string, afterBlank bool) bool {
 	return afterBlank && isWord
 }
 
-// contents is what the cells of a channel hold.
+// contents summarises the cells of a channel.
 type contents struct {
 	numbers   bool // without a unit
 	texts     bool

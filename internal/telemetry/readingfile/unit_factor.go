@@ -2,7 +2,7 @@ package readingfile
 
 import "strings"
 
-// UnitFactor returns what a number in one unit is multiplied by to be in another, if both measure the same.
+// UnitFactor returns the factor that converts a number between two units, if both measure the same quantity.
 func UnitFactor(from, to string) (factor float64, related bool) {
 	source, known := units[from]
 	if !known || source.base == "" || units[to].base != source.base {

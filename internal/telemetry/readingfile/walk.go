@@ -195,7 +195,7 @@ func (f *File) readTime(date, clock string) rowTime {
 	return joined
 }
 
-// classify tells what a row without a valid time is.
+// classify returns the kind of a row without a valid time.
 func (w *walker) classify() rowKind {
 	r := &w.row
 	cell := r.times[0].cell

@@ -41,7 +41,7 @@ type sheet struct {
 	part *zip.File
 }
 
-// A numberStyle is what a cell's format makes of its number.
+// A numberStyle says how a cell's format interprets its number.
 type numberStyle uint8
 
 const (

@@ -9,11 +9,11 @@ import (
 // errEnough ends an aggregation that has more points than its limit.
 var errEnough = errors.New("enough")
 
-// Aggregate returns the numbers from one time to before another, by the periods of a grid.
-// Unless the grid is Exact, it widens the time to whole periods. It stops early once it has more than limit points.
+// Aggregate returns the numbers in [from, to), aggregated by the periods of a grid. Unless the grid is Exact,
+// it widens the time to whole periods. It stops early once it has more than limit points.
 //
-// It takes the hourly aggregates, and reads finer data only for hours that a period's border
-// divides. Where that has expired, a stored aggregate counts whole, in one period.
+// It uses the hourly aggregates, and reads finer data only for hours that a period's border divides.
+// Where the finer data has expired, a stored aggregate counts whole, in one period.
 func (v *view) Aggregate(from, to int64, grid Grid, limit int) ([]Point, error) {
 	cal, err := newCalendar(grid)
 	if err != nil {
@@ -211,7 +211,7 @@ func (a *aggregation) addBuckets(buckets []bucket) error {
 	return nil
 }
 
-// A bucket is what is known so far of the period that begins at start.
+// A bucket holds the partial aggregate of the period that begins at start.
 type bucket struct {
 	start int64
 	Point

@@ -6,7 +6,7 @@ import "strings"
 // their unflushed readings. It is enough for a million sources with five channels each.
 const defaultCache = 384 << 20
 
-// What the parts of the cache take in memory, roughly.
+// Approximate memory use of the parts of the cache.
 const (
 	sourceMemory = 100
 	refMemory    = 16

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 )
 
-// channelOverhead is roughly what a channel's record takes beside its name.
+// channelOverhead is roughly the size of a channel's record without its name.
 const channelOverhead = 100
 
 // A channel is one channel as its page has it.
@@ -15,7 +15,7 @@ type channel struct {
 	last Point // the latest reading, if that exists
 }
 
-// A state is what a channel's record holds beside its name.
+// A state is the content of a channel's record apart from its name.
 type state struct {
 	newest  instant // no reading is later
 	live    entry   // the last reading from an event, unless its arrived is 0
@@ -70,7 +70,7 @@ func (d *decoder) state() state {
 	return s
 }
 
-// after returns what live and last are once entries are applied.
+// after returns the values that live and last have once entries are applied.
 func (c *channel) after(entries []entry) (live *entry, last *Point) {
 	live, last = &c.live, &c.last
 	for i := range entries {
@@ -111,7 +111,7 @@ func (c *channel) findLast(x *blocks) error {
 	return nil
 }
 
-// exists tells a reading from the zero Point.
+// exists distinguishes a reading from the zero Point.
 func (p *Point) exists() bool { return p.Count > 0 || p.Text != "" }
 
 // cost returns the bytes that a reading counts against the quota until it is in a block.

@@ -28,8 +28,8 @@ var (
 	})
 )
 
-// A column is the space in which the columns of a block are encoded or decoded, one at a time.
-// What a method returns is valid until the next call.
+// A column is scratch space in which the columns of a block are encoded or decoded, one at a time.
+// A method's result is valid until the next call.
 type column struct {
 	ints   []int64
 	floats []float64

@@ -5,7 +5,7 @@ import "math"
 // A Conversion turns a number into number × Factor + Offset. Factor is positive, so the order of numbers stays.
 type Conversion struct {
 	Factor, Offset float64
-	// Stamp makes it safe to repeat: a channel takes a conversion only if it has had none with this Stamp or a higher one. It is not 0.
+	// Stamp makes it safe to repeat: a channel applies a conversion only if it has had none with this Stamp or a higher one. It is not 0.
 	Stamp int64
 }
 

@@ -49,7 +49,7 @@ func (o *org) copyIn(shipment Shipment) error {
 	})
 }
 
-// removeEarlierCopy removes what an interrupted copy has left of a channel. The caller holds mu.
+// removeEarlierCopy removes the remains of an interrupted copy of a channel. The caller holds mu.
 func (o *org) removeEarlierCopy(piece *Piece) error {
 	number, err := o.numberOf(piece.Name)
 	if number == 0 || !piece.First {

@@ -15,7 +15,7 @@ import (
 // A Cursor says how far an organisation's channels have been copied: all whose numbers are below it.
 type Cursor int64
 
-// The cursors that are no channel's number. The values are stored.
+// Special cursors, which are not channel numbers. The values are stored.
 const (
 	NotBegun  Cursor = 0
 	Begun     Cursor = 1
@@ -36,10 +36,10 @@ func (s *Store) SetCursor(id auth.OrgID, c Cursor) error {
 	return s.commit(b, pebble.Sync)
 }
 
-// Cursor returns what SetCursor stored.
+// Cursor returns the cursor that SetCursor stored.
 func (s *Store) Cursor(id auth.OrgID) (Cursor, error) { return readCursor(s.db, id) }
 
-// Cursor returns what SetCursor had stored.
+// Cursor returns the cursor that SetCursor had stored.
 func (s *LocalSnapshot) Cursor(id auth.OrgID) (Cursor, error) { return readCursor(s.data, id) }
 
 func readCursor(from pebble.Reader, id auth.OrgID) (Cursor, error) {
@@ -102,11 +102,11 @@ type Shipment struct {
 	Token   uint64 // as in Batch
 }
 
-// pieceOverhead is what a channel counts towards the size of a shipment beside its readings: the work of indexing it.
+// pieceOverhead is added to a shipment's size for each channel, besides its readings. It stands for the work of indexing the channel.
 const pieceOverhead = 1 << 10
 
-// CopyOut passes the channels from a cursor on to send, in shipments of about size bytes. It stops after the
-// channel that fills the first, and returns the next cursor. No readings may be added or removed meanwhile.
+// CopyOut passes the channels from a cursor on to send, in shipments of about size bytes. It stops after the channel
+// that fills the first shipment, and returns the next cursor. No readings may be added or removed meanwhile.
 func (s *Store) CopyOut(ctx context.Context, id auth.OrgID, from Cursor, size int, send func(Shipment) error) (Cursor, error) {
 	c := copier{next: from, size: size, send: send}
 	err := s.with(ctx, id, func(o *org) error {

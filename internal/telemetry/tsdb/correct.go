@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// A Span is the time from From to before To, in Unix milliseconds.
+// A Span is the half-open interval [From, To), in Unix milliseconds.
 type Span struct{ From, To int64 }
 
 // A Correction deletes, replaces or converts a channel's readings of some periods, in one commit. It may be repeated.
@@ -54,7 +54,7 @@ func (s *Store) Correct(ctx context.Context, id auth.OrgID, c Correction) (resul
 			if !found {
 				return err
 			}
-			// An edit reads what was stored before it began, so the journal's readings get into the blocks in one of their own.
+			// An edit sees only data stored before it began, so a separate edit moves the journal's readings into the blocks.
 			err = o.edit(pebble.NoSync, func(e *edit) error { return e.rewrite(refs[i].id, (*edit).spill) })
 			if err != nil {
 				return err
@@ -73,8 +73,8 @@ func (s *Store) Correct(ctx context.Context, id auth.OrgID, c Correction) (resul
 
 // A corrector carries out a Correction for a channel whose readings are all in blocks.
 //
-// The aggregate of an hour counts its readings and its aggregates by minute, and may count more that have expired.
-// So it is computed anew if it counts nothing else. If it does and cannot be corrected, its finer data stay too.
+// An hour's aggregate counts its readings and its minute aggregates, and may also count readings that have expired. If it counts
+// nothing beyond its finer data, it is recomputed. If it counts more and cannot be corrected, its finer data stay unchanged too.
 type corrector struct {
 	Correction
 	edit   *edit
@@ -140,7 +140,7 @@ func extent(t tier, p *Point) Span {
 	return Span{p.Time, p.Time + t.span()}
 }
 
-// apply returns what becomes of a point within the periods. The zero Point stands for none.
+// apply returns the corrected form of a point within the periods. The zero Point means that it is deleted.
 func (x *corrector) apply(p Point) Point {
 	if x.converts() {
 		return x.Conversion.point(p)
@@ -196,7 +196,7 @@ func (x *corrector) correctHour(p Point) (Point, error) {
 	return x.apply(p), nil
 }
 
-// recompute returns the aggregate of an hour's finer data after their correction, how many numbers that concerns, and how many there are.
+// recompute returns the aggregate of an hour's finer data after correction, how many of the numbers are corrected, and how many there are.
 func (x *corrector) recompute(within Span) (anew Point, corrected, finer int64, err error) {
 	for _, t := range [...]tier{minutes, raw} {
 		err := x.edit.blocks.each(t, within.From, within.To, func(points []Point) error {
@@ -217,7 +217,7 @@ func (x *corrector) recompute(within Span) (anew Point, corrected, finer int64, 
 	return anew, corrected, finer, nil
 }
 
-// correctLatest corrects the readings that a channel's record has. The last event keeps its arrival, which rules on silence count from.
+// correctLatest corrects the readings in a channel's record. The last event keeps its arrival time, because silence rules count from it.
 func (x *corrector) correctLatest(c *channel) (err error) {
 	if c.last.exists() && x.applies(raw, &c.last) {
 		deleted := c.last.instant()

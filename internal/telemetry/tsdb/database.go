@@ -19,14 +19,14 @@ type Database interface {
 	Close() error
 }
 
-// Recording is the writes of a Database, and how far they have come in each queue.
+// Recording is the part of a Database that writes, and that tracks the progress in each queue.
 type Recording interface {
 	Append(ctx context.Context, id auth.OrgID, readings []Reading, at *Position) ([]Outcome, error)
 	Position(ctx context.Context, id auth.OrgID, queue int) (uint64, error)
 	Progress(ctx context.Context, id auth.OrgID, queue int) (Progress, error)
 }
 
-// Fleet is the queries of a Database that cover all sources.
+// Fleet is the part of a Database with the queries that cover all sources.
 type Fleet interface {
 	Bytes(ctx context.Context, id auth.OrgID) (int64, error)
 	Channels(ctx context.Context, id auth.OrgID) (int64, error)
@@ -36,7 +36,7 @@ type Fleet interface {
 	Scan(ctx context.Context, id auth.OrgID, r Range, fn func(Name, []Point) error) error
 }
 
-// Upkeep is the housekeeping and the backups of a Database.
+// Upkeep is the part of a Database for maintenance and backups.
 type Upkeep interface {
 	Orgs() ([]auth.OrgID, error)
 	Unflushed() int64

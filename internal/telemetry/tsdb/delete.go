@@ -15,7 +15,7 @@ func (s *Store) Delete(ctx context.Context, id auth.OrgID, name Name) error {
 	return s.with(ctx, id, func(o *org) error {
 		had := o.size()
 		err := o.change(ctx, pebble.Sync, func(e *edit) error { return e.removeAll(name) })
-		if s.free() < reclaimBelow { // otherwise Pebble sees to it
+		if s.free() < reclaimBelow { // otherwise Pebble frees the space later
 			s.reclaimIfWorthwhile(id, had, o.size())
 		}
 		return err
@@ -61,7 +61,7 @@ func (e *edit) removeChosen(source string, chosen func(ref) bool) error {
 	return nil
 }
 
-// remove deletes a channel from all but its source and the runs.
+// remove deletes a channel from everything except its source and the runs.
 func (e *edit) remove(p *page, id int64) error {
 	c := p.channel(id)
 	if c == nil {

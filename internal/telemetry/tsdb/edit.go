@@ -8,15 +8,15 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// An edit builds one commit while the organisation is locked, and keeps the index in step with it.
-// It reads what was stored before it began.
+// An edit builds one commit while the organisation is locked, and keeps the index consistent with it.
+// It sees only data that was stored before it began.
 type edit struct {
 	summary
 	o      *org
 	batch  *pebble.Batch
 	blocks *blocks
 
-	// What has changed, and is written at the end. The cache has the channels of the sources.
+	// Changed records, which are written at the end. The cache has the channels of the sources.
 	pages   map[int64]*page
 	names   map[string]*nameRecord
 	sources map[string]bool
@@ -30,7 +30,7 @@ type edit struct {
 	encoded []byte
 }
 
-// edit commits what fn does, unless that fails. The caller holds mu.
+// edit commits the changes that fn makes, unless fn fails. The caller holds mu.
 func (o *org) edit(sync *pebble.WriteOptions, fn func(*edit) error) error {
 	it, err := o.s.db.NewIter(nil)
 	if err != nil {

@@ -19,7 +19,7 @@ type Retention struct{ Raw, Minutes, Hours, Days int64 }
 // cutoffs are the times before which each tier's points expire.
 type cutoffs [days + 1]int64
 
-// expirySteps say what becomes of the points that expire, in this order. With no tier to go into, they are dropped.
+// expirySteps say which tier expiring points go into, in this order. Points without such a tier are dropped.
 var expirySteps = [...]struct {
 	from, into tier
 	width      int64
@@ -34,7 +34,7 @@ func (s *Store) Expire(ctx context.Context, id auth.OrgID, keep Retention, now t
 	return s.with(ctx, id, func(o *org) error {
 		o.tending.Lock()
 		defer o.tending.Unlock()
-		// On a full disk the journal stays as it is, and expiring the rest is what makes room.
+		// On a full disk the journal stays as it is, and expiring the other data makes room.
 		if err := o.flush(ctx); err != nil && !errors.Is(err, errNoRoom) {
 			return err
 		}
@@ -63,14 +63,14 @@ func (o *org) advanceHorizon(horizon int64) error {
 // expireChunk is how many channels expire at a time.
 const expireChunk = 4096
 
-// noteFlushed has the next Expire look at all channels, if a reading is due at once. The caller holds mu.
+// noteFlushed makes the next Expire check all channels if a flushed reading is already due to expire. The caller holds mu.
 func (o *org) noteFlushed(milli int64) {
 	if milli < o.expired[raw] {
 		o.expired = cutoffs{}
 	}
 }
 
-// swapExpired sets expired, and returns what it was.
+// swapExpired sets expired, and returns its previous value.
 func (o *org) swapExpired(before cutoffs) cutoffs {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -79,7 +79,7 @@ func (o *org) swapExpired(before cutoffs) cutoffs {
 	return old
 }
 
-// expire looks at every channel, but only once for the same cutoffs, which move daily.
+// expire checks every channel, but only once for the same cutoffs, which move daily.
 func (o *org) expire(ctx context.Context, before cutoffs) error {
 	if o.swapExpired(before) == before {
 		return nil
@@ -143,7 +143,7 @@ func (o *org) expireChannels(ctx context.Context, ids []int64, before cutoffs) e
 	return nil
 }
 
-// expiring returns the next channels from a number on that have points to expire. It looks only at
+// expiring returns the next channels that have points to expire, starting at the number from. It reads only
 // the key of each tier's first block.
 func (o *org) expiring(ctx context.Context, from int64, before cutoffs) (due []int64, err error) {
 	it, err := o.s.db.NewIter(&pebble.IterOptions{LowerBound: key(o.id, keyBlock, from), UpperBound: key(o.id, keyBlock+1)})

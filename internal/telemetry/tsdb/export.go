@@ -12,12 +12,12 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// Export returns the records of an organisation, for Import. First come those that are no blocks,
-// then the complete blocks by day and not by channel, and last the growing ones. So what changes
-// between two exports is close together, and a backup can be incremental.
+// Export returns the records of an organisation, for Import. First come the records that are not blocks,
+// then the complete blocks by day and not by channel, and last the growing blocks. So the changes
+// between two exports are close together, and a backup can be incremental.
 func (s *LocalSnapshot) Export(id auth.OrgID) Records { return s.ExportAfter(id, nil) }
 
-// ExportAfter returns the records of Export that follow one of its keys, or with nil all.
+// ExportAfter returns the records of Export that follow the key after, or all records if that is nil.
 func (s *LocalSnapshot) ExportAfter(id auth.OrgID, after []byte) Records {
 	return func(add func(key, value []byte) error) error {
 		it, err := s.newIter(id)
@@ -68,7 +68,7 @@ func (e *exporter) others(after []byte) error {
 	return e.it.Error()
 }
 
-// complete exports the complete blocks that follow one of them, or with nil all.
+// complete exports the complete blocks that follow the key after, or all of them if that is nil.
 func (e *exporter) complete(after []byte) error {
 	next, err := e.firstBlocks(after)
 	for len(next) > 0 && err == nil {
@@ -132,7 +132,7 @@ func (e *exporter) resumeAt(tier, after []byte) []byte {
 	switch bytes.Compare(tier, tierOf(e.id, after)) {
 	case 0:
 		return justAfter(after)
-	case -1: // it has had its turn on that day
+	case -1: // the tier is already exported for that day
 		from += day
 	}
 	milli := binary.BigEndian.AppendUint64(nil, uint64(from))

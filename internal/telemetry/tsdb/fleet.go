@@ -70,8 +70,8 @@ type Latest struct {
 	Arrived int64 // when its last event arrived, in Unix milliseconds; 0 if it has only imported readings
 }
 
-// Latest calls fn with all channels of a name or, with "", of the organisation: some at a time, and in no
-// particular order. It reads no blocks. fn may change the slice, but not keep it, and holds up no writer.
+// Latest calls fn with all channels of a name or, if that is "", of the organisation: some at a time, and in no
+// particular order. It reads no blocks. fn may change the slice, but not keep it. fn does not block writers.
 func (s *Store) Latest(ctx context.Context, id auth.OrgID, channel string, fn func([]Latest) error) error {
 	var some []Latest
 	var entries []entry
@@ -100,7 +100,7 @@ type Range struct {
 }
 
 // Scan calls fn with the points that each channel has in a Range, in no particular order of channels. A channel's
-// readings may take several calls in a row. fn must neither change nor keep the points, and holds up no writer.
+// readings may need several calls in a row. fn must neither change nor keep the points. fn does not block writers.
 func (s *Store) Scan(ctx context.Context, id auth.OrgID, r Range, fn func(Name, []Point) error) error {
 	return s.with(ctx, id, func(o *org) error {
 		scan := scanner{Range: r, emit: fn, view: view{blocks: newBlocks(o, nil, 0), cancelled: ctx.Err}}

@@ -6,7 +6,7 @@ package tsdb
 
 // measure fills in the state of a channel from its blocks.
 func (c *channel) measure(x *blocks) error {
-	for _, t := range [...]tier{days, hours, minutes, raw} { // the finest one has the last word
+	for _, t := range [...]tier{days, hours, minutes, raw} { // the finest tier comes last, and decides
 		for ok := x.seek(t, instant{}); ok; ok = x.it.Next() {
 			c.bytes += x.size()
 		}

@@ -19,7 +19,7 @@ type Grid struct {
 	Months bool
 	// Exact cuts the first and the last period to the time that is asked for, which is otherwise widened.
 	Exact bool
-	// Weigh, unless it is nil, asks for averages by time; see Point.WeightedMean. It excludes Latest.
+	// Weigh, unless it is nil, asks for time-weighted averages; see Point.WeightedMean. It excludes Latest.
 	// A store of an earlier release ignores Months, Exact and Weigh.
 	Weigh *Weighing `cbor:",omitempty"`
 	// Latest asks for the last number of each period, at its own time, instead of an aggregate.
@@ -27,7 +27,7 @@ type Grid struct {
 	Latest bool
 	// Traced asks for the order of numbers too: each aggregate has its Trace, if that is known.
 	//
-	// With Latest, a stored aggregate gives its first and last number as readings or, if Step is 1, comes
+	// With Latest, a stored aggregate gives its first and last number as readings or, if Step is 1, is returned
 	// whole. Points that have to stand in for other numbers are Estimated. A store of an earlier release
 	// ignores Traced.
 	Traced bool
@@ -38,11 +38,11 @@ type Grid struct {
 	// are, and also for a time without length. They are marked Outside. Of expired readings, the first and
 	// last of each stored aggregate are left. A store of an earlier release ignores both.
 	Before, After int
-	// OnlyIfSparse saves reading those for an answer that starts in its first period and has more points than Before.
+	// OnlyIfSparse skips reading those numbers if the answer starts in its first period and has more points than Before.
 	OnlyIfSparse bool
 }
 
-// Edges returns the start of each period from one time to before another, and the end of the last.
+// Edges returns the start of each period in [from, to), and the end of the last.
 func (g Grid) Edges(from, to int64) ([]int64, error) {
 	cal, err := newCalendar(g)
 	if err != nil {
@@ -60,7 +60,7 @@ func (g Grid) Edges(from, to int64) ([]int64, error) {
 // firstMonday is 5 January 1970.
 const firstMonday = 4 * day
 
-// A period is a time from start to before end.
+// A period is the half-open interval [start, end).
 type period struct{ start, end int64 }
 
 func (p period) has(t int64) bool { return p.start <= t && t < p.end }
@@ -143,7 +143,7 @@ func (c *calendar) wholePeriodOf(t int64) period {
 	return period{start + c.Cut, start + c.Step}
 }
 
-// startOfMonth goes back from noon, because the first day may have no midnight.
+// startOfMonth returns the start of a month. It goes back from noon, because the first day may have no midnight.
 func (c *calendar) startOfMonth(year int, month time.Month) int64 {
 	return c.localStart(time.Date(year, month, 1, 12, 0, 0, 0, c.zone).UnixMilli())
 }

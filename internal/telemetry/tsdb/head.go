@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// A head is what memory holds of one page: the entries that are only in the journal, and enough
-// about each channel to add more without reading the disk. The organisation's mutex guards it.
+// A head is the in-memory part of one page: the entries that are only in the journal, and enough state
+// for each channel to add more without reading the disk. The organisation's mutex guards it.
 type head struct {
 	headLog
 	slots   []slot
@@ -105,8 +105,8 @@ func (l headLog) entries(buffer []entry, id int64, tail uint32) []entry {
 	return all
 }
 
-// A backlog has the entries that the journal had for one page at the start, each after the number of
-// its record. Which of them are in blocks or runs already shows only when the page is read.
+// A backlog holds the entries that the journal had for one page at startup, each after the number of its
+// record. Which of them are already in blocks or runs is known only when the page is read.
 type backlog struct {
 	journalWriter
 	number int64 // of the last entry's record

@@ -17,7 +17,7 @@ import (
 // name and each page, and a summary. All of it is derived from the other records, and changes in the same
 // commits as they do. Exports leave it out, and reindex builds it where it is missing or out of date.
 
-// A summary is what the index knows of a whole organisation.
+// A summary is the index's record for a whole organisation.
 type summary struct {
 	secret   [32]byte // keys the hashes of names
 	lastID   int64    // of channels and journal records
@@ -138,8 +138,8 @@ func (o *org) readSource(d *decoder) {
 	}
 }
 
-// A bucket has the sources whose hashes begin with the same 15 bits: about 30 of a million. Reading it costs
-// little more than reading one of them, and while the cache has all of it, a new source needs no read at all.
+// bucketOf returns a source's bucket: the sources whose hashes begin with the same 15 bits, about 30 of a million. Reading a bucket
+// costs little more than reading one source, and while the cache has the whole bucket, a new source needs no read at all.
 func bucketOf(sourceKey []byte) uint16 {
 	return binary.BigEndian.Uint16(sourceKey[len(sourceKey)-hashSize:]) &^ 1
 }
@@ -166,7 +166,7 @@ type ChannelName struct {
 	Sources int64 // how many have such a channel
 }
 
-// A nameRecord is what the index knows of a channel name.
+// A nameRecord is the index's record for a channel name.
 type nameRecord struct {
 	ChannelName
 	nextID int64 // for its next channel, unless that would begin a page

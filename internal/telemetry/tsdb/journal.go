@@ -83,7 +83,7 @@ func (d *decoder) nextOfKind(kind byte, e *entry) {
 // replay sorts the journal's entries into the backlogs of their pages, and returns the number of its
 // last record. It reads neither pages nor runs, so its time does not grow with the channels.
 func (o *org) replay(it *pebble.Iterator) (end int64, err error) {
-	// Two passes, as in a radix sort, each write to few enough places for the processor's cache.
+	// There are two passes, as in a radix sort. Each writes to few enough places to fit the processor's cache.
 	var parts [251]backlog
 	for _, kind := range [...]byte{keyJournal4, keyJournal} {
 		err := o.each(it, key(o.id, kind, 1), key(o.id, kind+1), func(k []byte, d *decoder) error {

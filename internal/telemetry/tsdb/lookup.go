@@ -2,7 +2,7 @@ package tsdb
 
 import "slices"
 
-// A lookup tells whether a channel has a reading already. It serves one Append, and only
+// A lookup finds out whether a channel already has a reading. It serves one Append, and only
 // for readings that are not later than the channel's newest.
 //
 // A block that cannot be read counts as empty, so that its damage costs no new reading.
@@ -12,7 +12,7 @@ type lookup struct {
 	page    page // with only this channel
 	log     *head
 	last    Point   // the latest reading
-	arrival instant // what freeFrom returned last
+	arrival instant // the last result of freeFrom
 	blocks  *blocks
 
 	head     map[instant][]Point // the readings that are in no block, from headFrom on; nil until it is needed

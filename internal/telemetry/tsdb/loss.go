@@ -8,7 +8,7 @@ import (
 // maxLossNames is how many channels a Loss names. A restore stores them in the audit log.
 const maxLossNames = 100
 
-// A Loss is what a Salvage found to be missing.
+// A Loss describes the data that a Salvage found to be missing.
 type Loss struct {
 	Channels []ChannelLoss // the first by name
 	More     int           // how many others have lost something
@@ -21,7 +21,7 @@ type Loss struct {
 	Unknown    bool // possibly more of those
 }
 
-// A ChannelLoss is what one channel lost.
+// A ChannelLoss describes the data that one channel lost.
 type ChannelLoss struct {
 	Name
 	Readings *Period // around the lost readings; nil if there are none

@@ -48,7 +48,7 @@ func (a *aggregation) withNeighbours(points []Point) ([]Point, error) {
 	return a.widened, err
 }
 
-// numbersBefore returns the numbers among the last n readings before a time. found is empty space for them.
+// numbersBefore returns the numbers among the last n readings before a time. found is an empty buffer for them.
 func (v *view) numbersBefore(found []Point, at int64, n int) ([]Point, error) {
 	for t := raw; t <= days; t++ {
 		for end := (instant{milli: at}); len(found) < n && end.milli > 0; {

@@ -25,9 +25,9 @@ func (t *tally) add(count, from, to int64) {
 }
 
 // An Outliner makes the outline of one Export: the small records that a Salvage needs to reach its
-// readings and to name those that are lost. These are the records of the channels, the horizon and
-// the position as they are, the key of each block with its number of points, and for each channel
-// a tally of the readings that are only in the journal.
+// readings and to name those that are lost. The outline has the unchanged records of the channels, the
+// horizon and the position. It also has the key of each block with its number of points, and for each
+// channel a tally of the readings that are only in the journal.
 type Outliner struct {
 	org    auth.OrgID
 	sealer Sealer
@@ -47,8 +47,8 @@ func NewOutliner(org auth.OrgID, sealer Sealer, pace func()) *Outliner {
 	return &Outliner{org: org, sealer: sealer, pace: pace, pages: map[int64][]outlinedChannel{}}
 }
 
-// Outline returns the outline of the export. If the reading of that was stopped among the blocks,
-// it may be called again with what follows any block.
+// Outline returns the outline of the export. If reading the outline was stopped among the blocks,
+// Outline may be called again with the records that follow any block.
 func (o *Outliner) Outline(export Records) Records {
 	return func(add func(key, value []byte) error) error {
 		if err := export(func(k, value []byte) error { return o.record(k, value, add) }); err != nil {
@@ -63,7 +63,7 @@ func (o *Outliner) Outline(export Records) Records {
 	}
 }
 
-// tallies passes on those of a page's channels.
+// tallies passes the tallies of a page's channels to add.
 func (o *Outliner) tallies(number int64, add func(key, value []byte) error) error {
 	for slot, c := range o.pages[number] {
 		t := c.unflushed
@@ -81,7 +81,7 @@ func (o *Outliner) tallies(number int64, add func(key, value []byte) error) erro
 	return nil
 }
 
-// record passes on what the outline has of one record.
+// record passes the outline's form of one record to add.
 func (o *Outliner) record(k, value []byte, add func(key, value []byte) error) error {
 	// A record that cannot be opened has no readings to lose, and must not stop a backup.
 	var d decoder
@@ -119,8 +119,8 @@ type outlinedBlock struct {
 	found  bool // in the Export
 }
 
-// ReadOutline takes the Outline of the Export, before Filter is called. If that fails, the
-// Salvage uses the channels that it got, and can only estimate the loss.
+// ReadOutline reads the Outline of the Export. Call it before Filter. If it fails, the
+// Salvage uses the channels that were read so far, and can only estimate the loss.
 func (s *Salvage) ReadOutline(outline Records) error {
 	from := s.newOrigin(outline)
 	err := outline(func(k, value []byte) error {

@@ -48,7 +48,7 @@ const (
 	hasConverted
 )
 
-// A pageBase is what the channels of a page are written as differences from.
+// A pageBase holds the base values against which the channels of a page are delta-encoded.
 type pageBase struct {
 	name          string
 	through, time int64

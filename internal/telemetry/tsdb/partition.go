@@ -13,7 +13,7 @@ import (
 // MaxPartitions is how many stores one history can be divided among. It is part of the stored format.
 const MaxPartitions = 64
 
-// A Partition is the sources that one of several stores has.
+// A Partition is the set of sources in one of several stores.
 type Partition struct{ Index, Of int }
 
 // PartitionOf returns which of n partitions has a source. It is part of the stored format.
@@ -40,7 +40,7 @@ func (s *Store) checkLeading() error {
 	return nil
 }
 
-// Usage is what counts against an organisation's limits.
+// Usage holds the amounts that count against an organisation's limits.
 type Usage struct{ Bytes, Channels int64 }
 
 // MaxGrowth returns the most that appending readings can add to a Usage.
@@ -54,7 +54,7 @@ func MaxGrowth(readings []Reading) Usage {
 	return growth
 }
 
-// A Status is what a store knows about an organisation as a whole.
+// A Status is a store's state for an organisation as a whole.
 type Status struct {
 	Usage    Usage
 	Progress map[int]Progress // by queue; those at their beginning are left out

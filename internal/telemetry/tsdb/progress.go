@@ -17,13 +17,13 @@ type Position struct {
 // noQueue keeps the receipts of imports and copies apart from those of the queues, which may have other writers.
 const noQueue = -1
 
-// A queueRecord is what is stored for one queue.
+// A queueRecord is the stored record for one queue.
 type queueRecord struct {
 	progress Progress
 	receipt  receipt
 }
 
-// positionKey returns the key of a queueRecord. That of queue 0 is the same as up to stored format 16.
+// positionKey returns the key of a queueRecord. The key of queue 0 is the one that stored formats up to 16 use.
 func positionKey(id auth.OrgID, queue int) []byte {
 	if queue == 0 {
 		return key(id, keyPosition)
@@ -80,7 +80,7 @@ func (p Progress) after(b Batch) Progress {
 	return next
 }
 
-// addAhead adds the positions that tell more than p does.
+// addAhead adds the positions that p does not already cover.
 func (p *Progress) addAhead(all ...PartitionPosition) {
 	for _, ahead := range all {
 		if ahead.Position > p.Position && !slices.Contains(p.Ahead, ahead) {
@@ -155,7 +155,7 @@ func (e *edit) writePosition(queue int, p Progress, r receipt) {
 	}
 }
 
-// positionRecord begins with the position, which is all that a single store has and stored format 16 reads.
+// positionRecord encodes a queueRecord. It begins with the position, which is all that a single store has and stored format 16 reads.
 func positionRecord(p Progress, r receipt) []byte {
 	b := binary.AppendUvarint(nil, p.Position)
 	if p.Touched == 0 && len(p.Ahead) == 0 && r.token == 0 {

@@ -1,7 +1,7 @@
 package tsdb
 
-// readAheadBytes is up to which size a scan passes over all blocks of a channel. Those of the next channel follow
-// on disk, so this takes no seek, where finding a period takes one or two in each tier.
+// readAheadBytes is the largest channel of which a scan reads all blocks. The next channel's blocks follow
+// on disk, so this needs no seek, whereas finding a period needs one or two seeks in each tier.
 const readAheadBytes = 16 << 10
 
 // A readAhead is a copy of all blocks of one channel, still sealed.

@@ -13,7 +13,7 @@ import (
 // rebuildBatch is how many bytes of the journal are merged into blocks at a time.
 const rebuildBatch = 1 << 20
 
-// rebuild recovers what channels that lost blocks still have elsewhere: readings from the
+// rebuild recovers data of channels that lost blocks from other places: readings from the
 // journal, and hourly aggregates from the readings. The caller holds tending.
 func (o *org) rebuild(ctx context.Context, ids map[int64]bool) error {
 	if len(ids) == 0 {

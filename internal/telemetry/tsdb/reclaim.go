@@ -11,7 +11,7 @@ import (
 // Pebble frees the space of deleted readings when later writes cause a compaction. On a full disk there are none,
 // and somebody who has shortened the retention wants the space now. So the store then compacts by itself.
 const (
-	reclaimShare = 8         // it does if one of so many bytes of an organisation has expired,
+	reclaimShare = 8         // it compacts if 1/reclaimShare of an organisation's bytes have expired,
 	reclaimBelow = 512 << 20 // or any have, and fewer bytes than this are free
 )
 
@@ -28,7 +28,7 @@ func (o *org) size() int64 {
 	return o.bytes
 }
 
-// reclaimIfWorthwhile gives the disk back what an organisation has shrunk by. It does not wait for that.
+// reclaimIfWorthwhile frees the disk space by which an organisation has shrunk. It does not wait for the compaction.
 func (s *Store) reclaimIfWorthwhile(id auth.OrgID, had, has int64) {
 	freed := had - has
 	if freed <= 0 || freed < had/reclaimShare && s.free() >= reclaimBelow {
@@ -80,7 +80,7 @@ func (s *Store) nextToReclaim() auth.OrgID {
 }
 
 // compact rewrites the tables of an organisation. A compaction frees its old tables only at its end,
-// so each takes just the range of one table of the lowest level, and needs little room.
+// so each compaction covers just the range of one table of the lowest level, and needs little room.
 func (s *Store) compact(ctx context.Context, id auth.OrgID) error {
 	first, end := key(id, 0), key(id, keyEnd)
 	levels, err := s.db.SSTables()

@@ -11,9 +11,9 @@ import (
 // reindexChunk is about how many channels reindex handles in one commit.
 const reindexChunk = 8192
 
-// In a cluster, a release without the index may lead for a while. Each of its changes shows: an append
-// leaves a record in the journal that the summary does not know, a flush deletes the marker along with
-// the journal, and a deletion leaves fewer channels. Those are counted up to that release's own limit.
+// In a cluster, a release without the index may lead for a while. Each of its changes can be detected: an append leaves
+// a record in the journal that the summary does not know, a flush deletes the marker along with the journal, and
+// a deletion leaves fewer channels. Channels are counted only up to that release's own limit.
 const maxChannelsBeforeIndex = 200_000
 
 func markerKey(id auth.OrgID) []byte { return key(id, keyJournal, 0) }
@@ -58,7 +58,7 @@ func (o *org) reindex(it *pebble.Iterator, journalEnd int64) error {
 	_, _ = rand.Read(o.secret[:]) // never fails
 	it.SetBounds(key(o.id, 0), key(o.id, keyEnd))
 	if !it.First() {
-		return it.Error() // looking at an organisation must not create it
+		return it.Error() // reading an organisation must not create it
 	}
 	err := o.edit(pebble.NoSync, func(e *edit) error {
 		e.delete(key(o.id, keySummary))
@@ -84,7 +84,7 @@ func (o *org) reindex(it *pebble.Iterator, journalEnd int64) error {
 	})
 }
 
-// indexPages indexes some whole pages, from the channel's record that it is at.
+// indexPages indexes some whole pages, starting with the channel record at the iterator.
 func (e *edit) indexPages(it *pebble.Iterator) error {
 	for it.Valid() && e.channels < e.o.channels+reindexChunk {
 		number := pageOf(lastNumber(it.Key()))
@@ -173,7 +173,7 @@ func (e *edit) deleteOrphanedRuns() error {
 	return it.Error()
 }
 
-// discardIndexes has each organisation's index built again at its first use.
+// discardIndexes makes each organisation rebuild its index at its first use.
 func (s *Store) discardIndexes() error {
 	all, err := s.Orgs()
 	if err != nil {

@@ -24,8 +24,8 @@ const (
 
 func runKey(id auth.OrgID, page, number int64) []byte { return key(id, keyJournal, 0, page, number) }
 
-// isWorthMerging reports whether a page with some bytes in its head is to be merged. The thresholds
-// differ by up to twice among pages, so that a fleet's pages are not all due in one flush.
+// isWorthMerging reports whether a page with the given bytes in its head should be merged. The thresholds vary
+// by up to a factor of two among pages, so that a fleet's pages are not all due in one flush.
 func (p *page) isWorthMerging(head int) bool {
 	const spread = 61
 	scale := spread + p.number%spread
@@ -69,10 +69,10 @@ func (o *org) eachRun(it *pebble.Iterator, page int64, fn func(number int64, d *
 	})
 }
 
-// staged is what the runs of a page have and its blocks lack.
+// staged holds the readings that are in the runs of a page but not in its blocks.
 type staged struct {
 	points  [pageSize][]Point // by slot, in order of arrival
-	changed [pageSize]bool    // it has entries, if only such as store nothing
+	changed [pageSize]bool    // it has entries, even if they store nothing
 	runs    []int64           // their numbers
 }
 

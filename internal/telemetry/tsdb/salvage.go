@@ -8,7 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// A Salvage makes an Export fit for Import of which some runs of records were lost.
+// A Salvage repairs an Export that has lost some runs of records, so that it can be imported.
 //
 // It holds a few numbers for each channel, but no names or records: at the end it reads those again.
 // So all Records that it is given must be repeatable.
@@ -24,7 +24,7 @@ type Salvage struct {
 	origins   []*origin
 	finishing bool          // the origins are being read again
 	lost      []ChannelLoss // the first by name, as of the last trimLost
-	moreLost  int           // how many that has dropped
+	moreLost  int           // how many trimLost has dropped
 
 	// Without an Outline, the loss is estimated from where the gaps are.
 	orphans    map[int64]bool // channels that have blocks, but no record
@@ -40,7 +40,7 @@ type origin struct {
 	channels int // how many are taken from it
 }
 
-// recordedState is what a Salvage needs of a channel's record, as in state.
+// recordedState holds the fields of state that a Salvage needs from a channel's record.
 type recordedState struct {
 	origin         *origin
 	through, bytes int64
@@ -174,8 +174,8 @@ func (s *Salvage) addBlock(k, value []byte) bool {
 	return true
 }
 
-// countJournal counts the unflushed readings that were found, and takes those that the
-// journal repeats off the lost blocks.
+// countJournal counts the unflushed readings that were found. It also subtracts the readings
+// that the journal still has from the counts of the lost blocks.
 func (s *Salvage) countJournal() error {
 	type reading struct {
 		channel int64
@@ -213,7 +213,7 @@ func (s *Salvage) countJournal() error {
 	return nil
 }
 
-// finish adds the records of the channels, and what only the Outline had.
+// finish adds the records of the channels, and the records that only the Outline had.
 func (s *Salvage) finish(add func(key, value []byte) error) error {
 	for k, value := range s.others {
 		if err := add([]byte(k), value); err != nil {
@@ -299,8 +299,8 @@ func (s *Salvage) BorrowNames(other Records) (*Salvage, error) {
 	return next, nil
 }
 
-// namesOfOrphans returns the records that other has of the orphans, with nothing but their names.
-// Their state is of another time, and Import measures a channel that has none.
+// namesOfOrphans returns the orphans' records from other, reduced to their names.
+// Their state is from another time, and Import measures a channel that has no state.
 func (s *Salvage) namesOfOrphans(other Records) Records {
 	errDone := errors.New("other records follow")
 	return func(add func(key, value []byte) error) error {

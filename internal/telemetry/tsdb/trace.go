@@ -1,10 +1,10 @@
 package tsdb
 
-// A Trace is what an aggregate knows about the order of its numbers: enough for the last state, and
-// for what a counter has counted. It is never changed once it is made, so points may share it.
+// A Trace summarises the order of an aggregate's numbers: enough to give the last state, and
+// the increase of a counter. It is never changed once it is made, so points may share it.
 //
-// Traces are made when readings expire, because no later reading can then change their order, and so
-// that recording costs nothing more. An hour gets its trace when its minutes expire. Aggregates of
+// Traces are made when readings expire: no later reading can change their order then, and
+// recording has no extra cost. An hour gets its trace when its minutes expire. Aggregates of
 // readings that expired before stored format 14 have none.
 type Trace struct {
 	Count           int64 // of the numbers that it covers; the aggregate may have more
@@ -90,8 +90,8 @@ func foldTraced(t tier, points []Point, step int64) []Point {
 // isTraced reports whether an aggregate has a trace of all its numbers.
 func (p *Point) isTraced() bool { return p.Trace != nil && p.Trace.Count == p.Count }
 
-// tracesForHours takes expired minutes, folded by hour, and returns points that add only their traces to the
-// stored hours. Those have counted the numbers since they were flushed.
+// tracesForHours turns expired minutes, folded by hour, into points that add only their traces to the
+// stored hours. The stored hours have already counted the numbers when they were flushed.
 func (x *blocks) tracesForHours(expired []Point) ([]Point, error) {
 	var traces []Point
 	for _, p := range expired {

@@ -23,8 +23,8 @@ const (
 	traceColumns
 )
 
-// A traceScale turns the numbers of a block into integers. It is their decimal places, or floatBits.
-// Differences of the integers may overflow, which reading them reverses.
+// A traceScale turns the numbers of a block into integers. Its value is their decimal places, or floatBits.
+// Differences of the integers may overflow; decoding reverses the overflow.
 type traceScale uint64
 
 func (s traceScale) toInt(v float64) int64 {

@@ -56,7 +56,7 @@ func (a *aggregation) groupReadings(buckets []bucket, readings []Point) []bucket
 	return buckets
 }
 
-// extendsRising is extendsLast for a grid with Rising. It takes an hour that lies between two others of its period.
+// extendsRising is extendsLast for a grid with Rising. It handles an hour that lies between two others of its period.
 func (a *aggregation) extendsRising(stored []Point, i int) bool {
 	if !a.cal.Rising || i == 0 || i+1 == len(stored) || stored[i].Trace != nil {
 		return false

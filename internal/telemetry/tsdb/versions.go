@@ -24,10 +24,10 @@ type dayStamps struct {
 	days map[int64]uint64 // those of one day, since all
 }
 
-// growth says what a batch does to growing blocks. Without it, every block that the batch
+// growth describes a batch's effect on growing blocks. Without it, every block that the batch
 // names counts as a change of its day.
 type growth struct {
-	growing   map[string]bool // keys that are of no complete block, before the batch or after it
+	growing   map[string]bool // keys that belong to no complete block, before the batch or after it
 	completed [][]byte        // keys of blocks that the batch does not name, but gives a successor
 }
 
@@ -74,8 +74,8 @@ func (s *Store) copyStamps() map[auth.OrgID]dayStamps {
 	return all
 }
 
-// Version returns a value that changes with the records of Export that follow the key after, up
-// to and including through. It reads none of them, and returns nil if it cannot tell. Only
+// Version returns a value that changes whenever the records of Export in the key range (after, through]
+// change. It reads none of them, and returns nil if it does not know. Only
 // versions from one process may be compared.
 func (s *LocalSnapshot) Version(id auth.OrgID, after, through []byte) ([]byte, error) {
 	if s.changed == nil || kindOfKey(after) != keyBlock || kindOfKey(through) != keyBlock {

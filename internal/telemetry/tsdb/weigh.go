@@ -2,7 +2,7 @@ package tsdb
 
 import "slices"
 
-// Averages by time
+// Time-weighted averages
 //
 // A reading holds until the next one (last observation carried forward), also across the border of a period.
 // A period's average is the integral of the held values, divided by the time that they cover. For example:
@@ -22,8 +22,8 @@ import "slices"
 const Forever = int64(1) << 48
 
 const (
-	// Unless a Hold is given, a silence is an interval of over shortestSilence that is also over silentIntervals times
-	// the second longest of the nearIntervals on each side. So two outages do not vouch for each other.
+	// Unless a Hold is given, a silence is an interval longer than shortestSilence, and also longer than silentIntervals times the
+	// second longest of the nearIntervals on each side. Using the second longest keeps two outages from hiding each other.
 	shortestSilence = hour
 	silentIntervals = 4
 	nearIntervals   = 16
@@ -52,7 +52,7 @@ type run struct {
 // spacing returns the time between the readings of an aggregate, or 0 for a single reading.
 func (r *run) spacing() int64 { return (r.lastAt - r.at) / max(r.count-1, 1) }
 
-// A weight is what is known so far of the values that held in one period.
+// A weight accumulates the values that held in one period.
 type weight struct {
 	period
 	integral    float64 // of their differences from base, so that a steady value stays exact
@@ -63,7 +63,7 @@ type weight struct {
 	lead        int64 // the time from the reading before first
 }
 
-// A weigher turns the plain averages of one channel into those by time.
+// A weigher turns the plain averages of one channel into time-weighted averages.
 type weigher struct {
 	Weighing
 	weights []weight // by point
@@ -74,8 +74,8 @@ type weigher struct {
 	pending, ofHour []run // scratch space of read
 }
 
-// weigh changes the Sum of each point, so that it is Count times the average by time. A point before
-// a period without readings gets a Trace, since its last reading is what holds there.
+// weigh changes the Sum of each point, so that it is Count times the time-weighted average. A point before
+// a period without readings gets a Trace, since its last reading holds during that period.
 func (w *weigher) weigh(a *aggregation, points []Point) error {
 	if len(points) == 0 {
 		return nil
@@ -108,7 +108,7 @@ func (w *weigher) weigh(a *aggregation, points []Point) error {
 	return nil
 }
 
-// add takes the next run. A late reading among the expired ones of an aggregate is left out: they cannot be told apart.
+// add adds the next run. A late reading among the expired readings of an aggregate is left out, because they cannot be separated.
 func (w *weigher) add(r run) {
 	if r.at < w.From {
 		return

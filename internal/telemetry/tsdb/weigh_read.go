@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// read adds the runs of the aggregation's span, and some on each side. The span has so many readings.
+// read adds the runs of the aggregation's span, and some on each side. readings is the number of readings in the span.
 func (w *weigher) read(a *aggregation, readings int64) error {
 	whole := period{floor(a.span.start, hour), floor(a.span.end+hour-1, hour)}
 	if err := w.readPending(a.v, whole); err != nil {
@@ -133,8 +133,8 @@ func sortRuns(runs []run) {
 	}
 }
 
-// An hourChoice decides which hours are read in detail. Where not all can be, it skips those with as many
-// readings as the last hour that was read, if those were evenly spaced: the device has kept to its timer.
+// An hourChoice decides which hours are read in detail. If not all can be read, it skips hours with as many readings
+// as the last hour that was read, if those were evenly spaced: the device is still reporting on its timer.
 type hourChoice struct {
 	all       bool
 	left      int64 // of Weighing.Detail
@@ -148,7 +148,7 @@ func (c *hourChoice) needsDetail(count int64) bool {
 	return !c.skipped
 }
 
-// learn takes the runs of an hour with so many readings.
+// learn records whether an hour with count readings is evenly filled, given its runs.
 func (c *hourChoice) learn(count int64, runs []run) {
 	skipped := c.skipped
 	c.skipped = false
@@ -162,7 +162,7 @@ func (c *hourChoice) learn(count int64, runs []run) {
 	}
 }
 
-// isEvenlyFilled reports whether no reading of an hour is further from its place on a timer than a minute and a quarter of its interval.
+// isEvenlyFilled reports whether every reading of an hour is within a minute plus a quarter interval of its place on an even timer.
 func isEvenlyFilled(count int64, runs []run) bool {
 	if len(runs) == 0 {
 		return false

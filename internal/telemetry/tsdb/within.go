@@ -24,7 +24,7 @@ func (w withinView) has(at int64) bool {
 	return slices.ContainsFunc(w.periods, func(p Span) bool { return p.From <= at && at < p.To })
 }
 
-// cut returns the parts of the periods from one time to before another.
+// cut returns the parts of the periods that lie in [from, to).
 func (w withinView) cut(from, to int64) (parts []Span) {
 	for _, p := range w.periods {
 		p.From, p.To = max(p.From, from), min(p.To, to)

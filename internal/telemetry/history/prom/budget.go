@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 )
 
-// A budget is what one query may use.
+// A budget holds the resources that one query may use.
 type budget struct {
 	memory   float64 // bytes, as estimated
 	work     float64 // operations in a loop where the engine does not check its context

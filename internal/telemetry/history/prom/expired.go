@@ -18,26 +18,26 @@ const (
 )
 
 // A curve says which samples stand in for the expired readings between the first and the last of an aggregate.
-// Each gives its functions the result of the readings themselves, in any window that has the whole aggregate.
+// A curve's functions give the same result as on the original readings, in any window that contains the whole aggregate.
 type curve int
 
 const (
 	meanCurve    curve = iota // only the average, in the middle
 	endsCurve                 // only the first and the last
-	stateCurve                // enough for the lookback to find one, each the nearer of the first and the last
+	stateCurve                // enough samples for the lookback to find one; each has the value of the nearer end
 	lineCurve                 // as many as there were, on a straight line
 	counterCurve              // as many as there were, with the same increase
 	resetsCurve               // one for each reset
 )
 
-// curves has the curve for each function of a range that does not take meanCurve.
+// curves maps each range function to its curve. Functions that are not listed use meanCurve.
 var curves = map[string]curve{
 	"rate": counterCurve, "increase": counterCurve, "irate": counterCurve, "resets": resetsCurve,
 	"delta": lineCurve, "idelta": lineCurve, "deriv": lineCurve,
 	"changes": endsCurve, "first_over_time": endsCurve, "last_over_time": endsCurve,
 }
 
-// exactOnCurve are the functions that need no more of an aggregate than its curve has.
+// exactOnCurve are the functions that need no more information about an aggregate than its curve has.
 var exactOnCurve = []string{"rate", "increase", "delta", "resets", "first_over_time", "last_over_time"}
 
 // A sampler turns the points of one channel into samples for the engine.
@@ -102,7 +102,7 @@ func (s *sampler) addTraced(p tsdb.Point) {
 	s.put(t.LastAt, t.Last)
 }
 
-// addInside adds the samples between the first and the last of an aggregate, which has so many intervals.
+// addInside adds the samples between the first and the last of an aggregate that has the given number of intervals.
 func (s *sampler) addInside(p tsdb.Point, intervals int64) {
 	t := p.Trace
 	switch {
@@ -178,7 +178,7 @@ func (s *sampler) isExact(p tsdb.Point) bool {
 	return slices.Contains(exactOnCurve, s.function) || s.function == "changes" && p.Min == p.Max
 }
 
-// anyIn reports whether one of the times lies from one time to before another.
+// anyIn reports whether one of the times lies in the half-open interval [from, to).
 func (t times) anyIn(from, to int64) bool {
 	next := t.first
 	if from > next && t.step > 0 {

@@ -2,8 +2,8 @@ package prom
 
 import "github.com/prometheus/prometheus/promql/parser"
 
-// extremeFor returns "max" or "min" if a query asks for that of a selector, as max(celsius * 1.8 + 32)
-// and celsius > 40 do, and else "avg". parents are the selector's ancestors, the nearest first.
+// extremeFor returns "max" or "min" if a query asks for that extreme of a selector, as max(celsius * 1.8 + 32)
+// and celsius > 40 do. Otherwise it returns "avg". parents are the selector's ancestors, the nearest first.
 func extremeFor(parents []parser.Node) string {
 	rising := true // the expression so far grows with the selector's value
 	pick := func(highest bool) string {

@@ -13,7 +13,7 @@ import (
 // The engine loads all series of a query before it evaluates any. So an aggregation of many series is
 // computed beforehand, as they stream past, and the engine gets one series for each of its results.
 
-// defaultManySeries is from how many series on an aggregation is folded. Fewer fit into maxSamples at maxSteps.
+// defaultManySeries is the number of series from which an aggregation is folded. Fewer series fit into maxSamples at maxSteps.
 const defaultManySeries = 450
 
 // A fold is an aggregation whose operand can be computed from each series alone.
@@ -96,7 +96,7 @@ func onlySelectorAmong(operands ...parser.Expr) *parser.VectorSelector {
 	return onlySelector(operands[0])
 }
 
-// fold computes an aggregation, and puts its result in place of its operand. It leaves few series to the engine.
+// fold computes an aggregation, and replaces its operand by the result. If there are only few series, it leaves them to the engine.
 func (a *API) fold(ctx context.Context, s *source, f fold) error {
 	matchers := f.selector.LabelMatchers
 	sc, err := s.scopeOf(ctx, matchers)
@@ -111,7 +111,7 @@ func (a *API) fold(ctx context.Context, s *source, f fold) error {
 	for _, m := range sc.metrics {
 		err := operand.scan(ctx, sc, m)
 		if errors.Is(err, errLongSeries) {
-			return nil // loading it thins out a rate's readings, or says what is too much
+			return nil // normal loading thins out a rate's readings, or reports which limit is exceeded
 		}
 		if err != nil {
 			return err

@@ -32,7 +32,7 @@ type operation struct {
 	number  float64
 }
 
-// splitOperations returns the operations that an expression ends with, in order, and what they apply to.
+// splitOperations returns the operations that an expression ends with, in order, and the expression that they apply to.
 func splitOperations(expr parser.Expr) (parser.Expr, []operation) {
 	switch expr := expr.(type) {
 	case *parser.ParenExpr:

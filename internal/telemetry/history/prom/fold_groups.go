@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/prometheus/util/kahansum"
 )
 
-// cellBytes is what a group takes for each step, with its sample in the result.
+// cellBytes is the memory that a group needs for each step, including its sample in the result.
 const cellBytes = 32 + pointBytes
 
 // groups is the state of a fold. Its size depends on the answer, and not on the number of series.
@@ -77,7 +77,7 @@ func (g *groups) groupOf(set []labels.Label) (*group, error) {
 	return added, g.s.charge(matchBytes + 2*len(g.key) + cellBytes*g.steps)
 }
 
-// add takes a series whose samples are at steps, and keeps neither slice.
+// add adds a series whose samples are at steps. It keeps neither slice.
 func (g *groups) add(set []labels.Label, samples []promql.FPoint) error {
 	if len(samples) == 0 {
 		return nil
@@ -130,7 +130,7 @@ func (g *groups) rank(into *group, set []labels.Label, samples []promql.FPoint) 
 	return g.s.charge(bytes)
 }
 
-// score turns a value into a number that is higher for a better place, and back.
+// score converts a value to a number that is higher for a better rank. It also converts back.
 func (g *groups) score(v float64) float64 {
 	if g.node.Op == parser.BOTTOMK {
 		return -v

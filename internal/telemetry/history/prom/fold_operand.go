@@ -21,8 +21,8 @@ const (
 
 var errLongSeries = errors.New("a series has too many readings")
 
-// An operand computes what a fold aggregates. Where that is a series' latest sample at each step and some operations,
-// it does so itself. Anything else is evaluated by the engine, for a batch of series at a time.
+// An operand computes the values that a fold aggregates. If they are a series' latest sample at each step with some operations,
+// it computes them itself. Anything else is evaluated by the engine, for a batch of series at a time.
 type operand struct {
 	fold
 	engine    *promql.Engine
@@ -96,7 +96,7 @@ func (o *operand) scan(ctx context.Context, sc scope, m metric) error {
 	return ctx.Err() // Wants may have left out series
 }
 
-// add takes one series, and keeps neither slice.
+// add adds one series. It keeps neither slice.
 func (o *operand) add(ctx context.Context, set []labels.Label, samples []promql.FPoint) error {
 	if o.window > 0 {
 		if o.dropsName {
@@ -144,7 +144,7 @@ func (o *operand) flush(ctx context.Context) error {
 	batch.folded = map[*labels.Matcher][]promql.Series{o.selector.LabelMatchers[0]: o.batch}
 	o.batch, o.samples = o.batch[:0], 0
 
-	// The engine takes only text, and the operand's would lose what the plan has rewritten.
+	// The engine accepts only text, and the operand's text would lose the plan's rewrites.
 	step := max(o.statement.Interval, time.Millisecond)
 	q, err := o.engine.NewRangeQuery(ctx, batch, nil, "0", o.statement.Start, o.statement.End, step)
 	if err != nil {

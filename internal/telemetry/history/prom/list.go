@@ -55,8 +55,8 @@ func (a *API) list(ctx context.Context, s *source, req request, out *encoder) er
 
 const warnLimit = "results truncated due to limit" // the words of Prometheus
 
-// exactLists is up to how many series are read to list the labels or the types that they have. Beyond it, the answer has
-// those that they can have. Prometheus, too, may list more than a query finds.
+// exactLists is the largest number of series that are read to list their labels or types. For more series, the answer
+// lists those that they could have. Prometheus, too, may list more than a query finds.
 const exactLists = 100_000
 
 // A wordList collects the names of labels, or the values of one.

@@ -96,7 +96,7 @@ func (s *source) fleetOf(ctx context.Context, matchers []*labels.Matcher) (histo
 	return s.fleet.Only(ctx, sources)
 }
 
-// valuesOf returns the values of which a label must have one, if the matchers list them.
+// valuesOf returns the allowed values of a label, if the matchers list them.
 func valuesOf(matchers []*labels.Matcher, label string) []string {
 	for _, m := range matchers {
 		switch {

@@ -10,7 +10,7 @@ import (
 // script. The label "channel" has the exact name.
 func metricName(channel string) string {
 	if !isASCII(channel) && !strings.ContainsFunc(channel, unicode.IsLetter) {
-		return channel // only its symbols tell it from others
+		return channel // only its symbols distinguish it from others
 	}
 	return joinWords(channel, isWordRune)
 }

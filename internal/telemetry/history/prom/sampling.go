@@ -183,7 +183,7 @@ func (s *sampling) forRange(matrix *parser.MatrixSelector, call *parser.Call) {
 	}
 }
 
-// query returns the period and the grid to read. The engine asks for samples from one time to before another.
+// query returns the period and the grid to read. The engine asks for samples in the half-open interval [from, to).
 func (s sampling) query(from, to int64) (int64, int64, tsdb.Grid) {
 	t := s.times
 	step := t.step

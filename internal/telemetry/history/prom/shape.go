@@ -34,7 +34,7 @@ func newLabel(length, distinct float64) label {
 	return label{length: length, from: []*column{{distinct}}}
 }
 
-// shapeOf describes the series of a selector. Only countValues makes it look at samples.
+// shapeOf describes the series of a selector. It reads samples only if countValues is set.
 func shapeOf(selected []promql.Series, countValues bool) shape {
 	s := shape{series: float64(len(selected)), labels: map[string]label{}, values: math.Inf(1)}
 	seen, longest := map[string]map[string]bool{}, map[string]int{}
@@ -94,7 +94,7 @@ func (s shape) names(list []string, in bool) []string {
 	return names
 }
 
-// columns returns what the named labels depend on.
+// columns returns the columns that the named labels depend on.
 func (s shape) columns(names ...string) []*column {
 	set := map[*column]bool{}
 	for _, name := range names {

@@ -23,7 +23,7 @@ var wideClass = regexp.MustCompile(`\[:?\^|\\[DSWpP]|\[[^\]]*-(\\x\{|[^\x00-\x7f
 
 const wideClassParts = 200
 
-// A textCost adds up what the text of one request costs to parse.
+// A textCost adds up the cost of parsing the text of one request.
 type textCost struct {
 	tokens, regexParts int
 }

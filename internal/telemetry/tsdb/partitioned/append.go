@@ -33,7 +33,7 @@ func (d *Database) Append(ctx context.Context, id auth.OrgID, readings []tsdb.Re
 	return d.spread(ctx, o, readings, at, limit)
 }
 
-// Limit returns what an organisation may use in all partitions together.
+// Limit returns an organisation's limits for all partitions together.
 func (d *Database) Limit(ctx context.Context, id auth.OrgID) (tsdb.Usage, error) {
 	quota, err := d.cfg.Quota(ctx, id)
 	if err != nil {
@@ -74,7 +74,7 @@ func (c *caller) appendParts(
 		}
 	}
 
-	// Each partition may use all the room that is left. So they take turns if the batch could use it up.
+	// Each partition may use all the remaining room. So they are written one at a time if the batch could use it up.
 	atOnce := len(links)
 	if mayReach(limit, totalUsage(statuses), tsdb.MaxGrowth(readings)) {
 		atOnce = 1

@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// beginCopy empties an organisation's partitions, and gives them a store's places in the queues. The caller holds writing.
+// beginCopy empties an organisation's partitions, and gives them a store's queue positions. The caller holds writing.
 func (d *Database) beginCopy(ctx context.Context, o *org, from *tsdb.Store) error {
 	status, err := from.Status(ctx, o.id)
 	if err != nil {
@@ -75,7 +75,7 @@ func (d *Database) Import(ctx context.Context, id auth.OrgID, records tsdb.Recor
 	return d.replace(ctx, o, temporary)
 }
 
-// replace makes the history of an organisation that of a store. The caller holds tending and writing.
+// replace replaces the history of an organisation by the history in a store. The caller holds tending and writing.
 func (d *Database) replace(ctx context.Context, o *org, from *tsdb.Store) error {
 	if err := d.RefreshKeys(ctx, o.id); err != nil { // a restore can bring other keys
 		return err

@@ -50,7 +50,7 @@ type Config struct {
 	Ring    *keyring.Ring
 	Log     *slog.Logger
 
-	// Patience is how long a call waits for a partition that is away.
+	// Patience is how long a call waits for a partition that is unreachable.
 	Patience time.Duration
 	// Stopping is closed when control begins to stop. Its successor must not wait for a partition that is away.
 	Stopping <-chan struct{}
@@ -73,7 +73,7 @@ type Database struct {
 	orgs map[auth.OrgID]*org
 }
 
-// An org is what the Database holds in memory of an organisation.
+// An org is the Database's in-memory state for an organisation.
 type org struct {
 	id auth.OrgID
 
@@ -84,7 +84,7 @@ type org struct {
 	behind   time.Time     // since when the move has waited for a replay
 
 	cached     atomic.Bool  // statuses is current
-	writers    atomic.Int64 // its valid grants, whose holders outdate statuses
+	writers    atomic.Int64 // the number of its valid grants, whose holders make statuses stale
 	moved      atomic.Bool  // its cursor is tsdb.AllCopied
 	oldReaders atomic.Int64 // queries that may be reading the old store
 	oldDeleted atomic.Bool  // the old store no longer has it all

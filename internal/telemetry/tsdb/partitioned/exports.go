@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// An export is records that the other end of a connection may read until it is released: a snapshot, or a backup to import.
+// An export is a set of records that the other end of a connection may read until it is released: a snapshot, or a backup to import.
 type export struct {
 	read    func(request) tsdb.Records
 	free    func() error // may be nil

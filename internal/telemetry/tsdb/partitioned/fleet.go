@@ -104,8 +104,8 @@ func (d *Database) Scan(ctx context.Context, id auth.OrgID, r tsdb.Range, fn fun
 	return d.queryEach(id, inOld, func(l *link) error { return l.scan(ctx, id, r, fn) })
 }
 
-// A bookmark lets a query of a fleet go on with a partition's next leader. All replicas have their channels
-// in the same order, so it skips as many as were passed on, and checks that they end with the same one.
+// A bookmark lets a fleet query continue on a partition's next leader. All replicas have their channels in the same order,
+// so it skips as many channels as were already passed on, and checks that the last skipped one is the same.
 type bookmark struct {
 	q      request
 	passed int       // how many channels the caller has

@@ -19,7 +19,7 @@ type Grant struct {
 
 var errRevoked = errs.E(errs.Conflict, "another node records these events now")
 
-// TakesWriters reports whether an organisation can have grants: none of its history is left to move.
+// TakesWriters reports whether an organisation can have grants, which is true once none of its history is left to move.
 func (d *Database) TakesWriters(id auth.OrgID) bool {
 	o := d.org(id)
 	if o.moved.Load() {
@@ -31,8 +31,8 @@ func (d *Database) TakesWriters(id auth.OrgID) bool {
 	return err == nil && cursor == tsdb.AllCopied
 }
 
-// Grant returns a new Grant, after TakesWriters. The queue must have no other writer until revoke has returned.
-// From then on, whoever uses a partition sees all that was ever written with the Grant.
+// Grant returns a new Grant. Check TakesWriters first. The queue must have no other writer until revoke has returned.
+// From then on, any user of a partition sees everything that was written with the Grant.
 func (d *Database) Grant(id auth.OrgID, queue int) (g Grant, revoke func()) {
 	o := d.org(id)
 	g = Grant{Org: id, Queue: queue, Token: newToken()}

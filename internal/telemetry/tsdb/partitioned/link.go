@@ -60,7 +60,7 @@ type link struct {
 	from   *caller
 	index  int
 	client *rpc.Client
-	gaveUp atomic.Pointer[time.Time] // when a call last ran out of patience; nil once the partition has answered
+	gaveUp atomic.Pointer[time.Time] // when a call last timed out; nil once the partition has answered
 }
 
 func (l *link) dial(ctx context.Context) (net.Conn, error) {
@@ -100,8 +100,8 @@ func (l *link) open(ctx context.Context) (*rpc.Conn, error) {
 	return conn, err
 }
 
-// retry calls try until the partition answers. It gives up when that has been away for Config.Patience.
-// The calls that follow make one attempt each, so that a client which retries does not wait that long again.
+// retry calls try until the partition answers. It gives up when the partition has been unreachable for Config.Patience.
+// Later calls then make one attempt each, so that a client which retries does not wait that long again.
 func (l *link) retry(ctx context.Context, try func(*rpc.Conn) error) error {
 	var deadline time.Time
 	if last := l.gaveUp.Load(); last != nil && time.Since(*last) < l.from.cfg.Patience {

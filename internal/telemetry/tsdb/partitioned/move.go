@@ -160,7 +160,7 @@ func (d *Database) deleteOld(ctx context.Context, o *org) error {
 	return nil
 }
 
-// cursorToAppend is cursor, but has an organisation without history begin in the partitions. The caller holds writing.
+// cursorToAppend is like cursor, but makes an organisation without history begin in the partitions. The caller holds writing.
 func (d *Database) cursorToAppend(o *org) (tsdb.Cursor, error) {
 	cursor, err := d.cursor(o)
 	if err != nil || cursor != tsdb.NotBegun || len(d.links()) == 0 {

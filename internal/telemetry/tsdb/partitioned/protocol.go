@@ -46,14 +46,14 @@ type appended struct {
 	Status   tsdb.Status
 }
 
-// channelState is what a tsdb.View answers without reading blocks.
+// channelState holds the data that a tsdb.View returns without reading blocks.
 type channelState struct {
 	Found, HasLast, HasLive bool
 	Last                    tsdb.Point
 	Live                    tsdb.Reading
 }
 
-// journalSize is the answers of Unflushed and FlushAt.
+// journalSize holds the results of Unflushed and FlushAt.
 type journalSize struct{ Unflushed, FlushAt int64 }
 
 type record struct{ Key, Value []byte }

@@ -13,7 +13,7 @@ var (
 	errMoved     = errs.E(errs.Unavailable, "the history moved to another node during the query; try again")
 )
 
-// query runs one of two functions, by where an organisation is. It fails if the answer may be incomplete.
+// query runs one of two functions, depending on where an organisation's history is. It fails if the answer may be incomplete.
 func (d *Database) query(id auth.OrgID, inOld, inPartitions func() error) error {
 	o := d.org(id)
 	o.oldReaders.Add(1) // before the cursor is read, so that the end of a move cannot slip in between

@@ -132,7 +132,7 @@ func (c *RoleClient) Unflushed() int64 {
 // FlushAt implements tsdb.Database.
 func (c *RoleClient) FlushAt() int64 {
 	n, err := callRole(context.Background(), c, roleFlushAt, request{})
-	if err != nil { // an earlier release does not know the question
+	if err != nil { // an earlier release does not have this method
 		return tsdb.MaxFlushAt
 	}
 	return n

@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// What one message of a stream has, roughly.
+// The approximate size of one message of a stream.
 const (
 	namesPerMessage = 1000
 	bytesPerMessage = 64 << 10
@@ -48,7 +48,7 @@ func OpenServer(o tsdb.Options) (*Server, error) {
 	return s, nil
 }
 
-// Failure is that of its store.
+// Failure returns the failure of its store.
 func (s *Server) Failure() error { return s.store.Failure() }
 
 // Close closes the store, after all calls of Serve have returned.

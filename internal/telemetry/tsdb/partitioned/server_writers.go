@@ -51,7 +51,7 @@ func (a *admission) end() {
 	defer a.inUse.Unlock()
 }
 
-// pause holds back the answers to Writers. So none begins a batch after one that this part of a snapshot lacks.
+// pause holds back the answers to Writers. So no Writer begins a new batch after a batch that this part of a snapshot lacks.
 func (a *admission) pause() { a.paused.CompareAndSwap(nil, new(make(chan struct{}))) }
 
 func (a *admission) awaitResume() {

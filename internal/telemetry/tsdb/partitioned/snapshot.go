@@ -23,7 +23,7 @@ type snapshot struct {
 func (d *Database) Snapshot() (tsdb.Snapshot, error) {
 	d.snapshotting.Lock()
 	defer d.snapshotting.Unlock()
-	old, err := d.old.Snapshot() // first: what has moved by now is whole in the later parts
+	old, err := d.old.Snapshot() // first, so that anything that has moved by now is complete in the later parts
 	if err != nil {
 		return nil, err
 	}

@@ -7,14 +7,14 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// statusAge is for how long a Writer believes what the partitions that it does not write to have used.
+// statusAge is how long a Writer caches the usage of the partitions that it does not write to.
 const statusAge = time.Second
 
 // Writers are the links of the leader of a message group to all partitions.
 type Writers struct{ *caller }
 
-// OpenWriters returns Writers that dial when they are used. Of c they need Partitions, Leading, and a Dial
-// that leads to Server.ServeWriters.
+// OpenWriters returns Writers that dial when they are used. From c they need Partitions, Leading, and a Dial
+// that connects to Server.ServeWriters.
 func OpenWriters(ctx context.Context, c Config) Writers { return Writers{newCaller(ctx, c)} }
 
 // Close ends all calls.
