@@ -1,6 +1,6 @@
 // Package background runs the recurring work of services.
 //
-// A job runs when it is due or woken, never beside itself, and never after its context has ended.
+// A job runs when it is due or woken. Its runs never overlap, and none starts after its context has ended.
 // A job that only the leader may do is given the context that ends with the leadership.
 // Every job reports to the health.Tracker of its context.
 // The runner stores nothing: each run finds its work in the service's own state.

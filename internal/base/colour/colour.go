@@ -23,7 +23,7 @@ func Parse(text string) (RGB, bool) {
 	return RGB{float64(parts[0]), float64(parts[1]), float64(parts[2])}, true
 }
 
-// ReadableOn mixes c with as little of another colour as gives it enough contrast to a background.
+// ReadableOn mixes c with the smallest amount of other that gives it enough contrast against background.
 func (c RGB) ReadableOn(background, other RGB) RGB {
 	for percent := 0.0; percent < 100; percent += 2 {
 		var mixed RGB

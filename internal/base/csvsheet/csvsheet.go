@@ -125,16 +125,16 @@ func (w *Writer) Flush() error {
 }
 
 var (
-	// convertible matches what a spreadsheet may take for a number, a date or a time: 007, 1E5, 1-2, MAR1, 3 pm.
+	// convertible matches text that a spreadsheet may read as a number, a date or a time: 007, 1E5, 1-2, MAR1, 3 pm.
 	convertible = regexp.MustCompile(`(?i)^(?:[\d\s.,:/%()+\p{Sc}-]|\d[etz]|\d ?[ap]m?|` +
 		`jan(?:uary?)?|feb(?:ruary?)?|m[aä]r(?:ch|z)?|apr(?:il)?|ma[yi]|jun[ei]?|jul[yi]?|aug(?:ust)?|` +
 		`sep(?:t|tember)?|o[ck]t(?:ober)?|nov(?:ember)?|de[cz](?:ember)?)+$`)
-	// quotable matches what can neither end a quoted constant nor be split into cells.
+	// quotable matches text that can neither end a quoted constant nor be split into cells.
 	quotable = regexp.MustCompile(`^[\w.:/%+-]{1,255}$`)
 )
 
 // textCell returns text as the content of a cell. CSV's quotes do not stop a spreadsheet from
-// making 7 of 007. The constant ="007" does, and unlike an apostrophe it is not displayed.
+// turning 007 into 7. The constant ="007" does, and unlike an apostrophe it is not displayed.
 func textCell(text string) string {
 	if !strings.ContainsAny(text, "0123456789") || !convertible.MatchString(text) {
 		return csvcell.Escape(text)

@@ -10,13 +10,13 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 )
 
-// A Format is what depends on where a file is opened. The zero value is decimal points and UTC.
+// A Format holds the settings that depend on the reader's locale. The zero value means decimal points and UTC.
 type Format struct {
 	DecimalComma bool // 1,5 with semicolons between cells, instead of 1.5 with commas
 	Zone         *time.Location
 }
 
-// ParseDecimal reports whether the name of a decimal sign is that of the comma.
+// ParseDecimal parses the name of a decimal separator, and reports whether it is the comma.
 func ParseDecimal(name string) (comma bool, err error) {
 	if name != "" && name != "point" && name != "comma" {
 		return false, errs.E(errs.Invalid, "decimal must be point (1.5, with commas between cells) or comma (1,5, with semicolons)")

@@ -1,4 +1,4 @@
-// Package health is the one account of how the parts of a process are doing.
+// Package health is the single record of how the parts of a process are doing.
 //
 // Stores and resources are described with Tracker.Set, and lasting loops report through a Loop. Readiness, metrics,
 // the doctor, the cluster's status, the console and the alerts all read Tracker.Reports, so they cannot disagree.
@@ -26,7 +26,7 @@ const (
 // States lists the states, the best first.
 var States = []State{Working, Waiting, Warning, Failed}
 
-// A Kind is a class of parts whose trouble is told in the same way.
+// A Kind is a class of parts whose problems are reported in the same way.
 type Kind string
 
 // The kinds of parts.
@@ -140,7 +140,7 @@ func (t *Tracker) collect(wanted func(Report) bool) []Report {
 	return slices.SortedFunc(maps.Values(worst), func(a, b Report) int { return cmp.Compare(a.Part, b.Part) })
 }
 
-// compare puts the worse state last and, within a state, the one that has lasted longer.
+// compare orders reports by state, with the worst last. Within a state, the report that has lasted longest is last.
 func compare(a, b Report) int {
 	return cmp.Or(slices.Index(States, a.State)-slices.Index(States, b.State), b.Since.Compare(a.Since))
 }

@@ -35,7 +35,7 @@ func Named(ctx context.Context, part string) context.Context {
 type LoopOptions struct {
 	// Stall is how long a round may make no progress. 0 is DefaultStall, and less than 0 is no limit.
 	Stall time.Duration
-	// Harmless says that nobody has to act on its errors, so they leave it waiting.
+	// Harmless means that nobody has to act on the loop's errors, so they make it Waiting and not Failed.
 	Harmless bool
 }
 
@@ -49,7 +49,7 @@ type Loop struct {
 	// Guarded by tracker.mu.
 	busy     bool
 	progress time.Time // the start of the round, or its latest progress
-	since    time.Time // the first of the failures or, without any, the time from which it has worked
+	since    time.Time // the time of the first failure in a row or, if there is none, since when the loop has worked
 	failures int       // rounds in a row
 	cause    string
 }
@@ -119,7 +119,7 @@ func Progress(ctx context.Context) {
 	l.change(func() { l.progress = time.Now() })
 }
 
-// report needs tracker.mu.
+// report returns the loop's status. The caller holds tracker.mu.
 func (l *Loop) report(now time.Time) Report {
 	r := Report{Part: l.part, Since: l.since, Status: Status{Kind: Work, State: Working}}
 	if l.busy && l.options.Stall > 0 && now.Sub(l.progress) >= l.options.Stall {

@@ -19,8 +19,8 @@ import (
 const (
 	// bytesPerRequest times the number of requests is the budget for bodies.
 	bytesPerRequest = 256 << 10
-	// Requests that only wait, or whose caller is not known yet, take little memory. There may
-	// be this many of each for one that runs.
+	// Requests that only wait, or whose caller is not known yet, use little memory. This many of
+	// each sort are allowed for every running request.
 	idlePerRequest = 8
 	// The size of an answer is known only once it is built, and a page of 1,000 devices can take
 	// 40 MB for that. Reads keep a processor busy, so running more at a time would gain little.
@@ -37,7 +37,7 @@ var (
 
 // A Budget is what one server allows. It is safe for concurrent use.
 type Budget struct {
-	maxCharge int64 // of one body, so that the largest can be admitted too
+	maxCharge int64 // the largest charge for one body, so that even the largest body can be admitted
 	refused   atomic.Uint64
 
 	mu                                   sync.Mutex // guards the fields below, and all tickets
@@ -60,14 +60,14 @@ func New(requests, streams int) *Budget {
 // Refused returns how many requests the budget has refused.
 func (b *Budget) Refused() uint64 { return b.refused.Load() }
 
-// A ticket is what one request holds.
+// A ticket records the share of a pool that one request holds.
 type ticket struct {
 	pool *pool // nil: nothing
 	who  Caller
 	held amount
 }
 
-// move exchanges what t holds for an amount of another pool, if that pool allows it.
+// move releases the share that t holds and takes an amount from another pool instead, if that pool allows it.
 func (t *ticket) move(to *pool, who Caller, want amount) bool {
 	if !to.take(who, want) {
 		return false
@@ -137,7 +137,7 @@ func (b *Budget) runOrQueue(t *ticket, who Caller, want amount, mayWait bool) (*
 	return w, nil
 }
 
-// refuse counts a refusal, and tells whether the tenant's own requests are a cause of it.
+// refuse counts a refusal. Its error says whether the tenant's own requests are a cause of it.
 func (b *Budget) refuse(full *pool, who Caller) error {
 	b.refused.Add(1)
 	if _, holds := full.tenants[who.Tenant]; holds {

@@ -19,8 +19,8 @@ const (
 // the whole body before they read, and closing the connection meanwhile would reset it. So Drain
 // sends the complete refusal at once, and then discards the rest of the body for a bounded time.
 //
-// HTTP/2 can refuse early, but some versions of curl then lose the answer's text. That of a 413
-// names the limit, so there Drain discards the body first.
+// HTTP/2 can refuse early, but some versions of curl then lose the answer's text. The text of a 413
+// names the limit, so for that status Drain discards the body first.
 func Drain(next http.Handler) http.Handler {
 	var streams atomic.Int64
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -1,12 +1,12 @@
 package inflight
 
-// A Caller is who a request is counted for.
+// A Caller identifies whom a request is counted against.
 type Caller struct {
 	Tenant string // an organisation, or somebody who belongs to none
 	Name   string // one of the tenant's credentials
 }
 
-// An amount is what requests take of a pool.
+// An amount is a quantity of a pool's resources.
 type amount struct {
 	requests int64
 	bytes    int64 // of their bodies
@@ -56,7 +56,7 @@ func (p *pool) take(who Caller, want amount) bool {
 
 func fits(want, held, free int64) bool { return want == 0 || held+want <= free }
 
-// give returns what take gave.
+// give returns to the pool an amount that was obtained with take.
 func (p *pool) give(who Caller, taken amount) {
 	p.free = p.free.plus(taken)
 	subtract(p.tenants, who.Tenant, taken)

@@ -9,16 +9,16 @@ import (
 )
 
 const (
-	// SmallBody is the size up to which a body is covered by the count of requests. So uploads
-	// that use up the bytes hold up no ordinary request.
+	// SmallBody is the size up to which a body is not charged in bytes, because the limit on requests covers it.
+	// So uploads that exhaust the byte budget do not delay ordinary requests.
 	SmallBody = 64 << 10
-	// ReceiveWindow is how much an HTTP/2 server must be set to buffer at most for a connection.
+	// ReceiveWindow is the most that an HTTP/2 server may be configured to buffer for a connection.
 	ReceiveWindow = 256 << 10
 )
 
 type requestKey struct{}
 
-// A request is what Handler keeps in a request's context.
+// A request is the state that Handler keeps in a request's context.
 type request struct {
 	budget   *Budget
 	ticket   ticket
@@ -93,7 +93,7 @@ type countedWriter struct {
 	request *request
 }
 
-// WriteHeader answers 413 for the handlers that take a body over their limit for a malformed or an empty one.
+// WriteHeader answers 413 on behalf of handlers that mistake a body over their limit for a malformed or an empty one.
 func (w countedWriter) WriteHeader(status int) {
 	if status/100 == 4 && w.request.tooLarge.Load() {
 		status = http.StatusRequestEntityTooLarge

@@ -150,7 +150,7 @@ func (l *limiter) admit(r slog.Record, fingerprint uint64, to slog.Handler) bool
 	return false
 }
 
-// groupOf needs mu. Messages that differ only in their numbers share a group.
+// groupOf returns the group of a message. Messages that differ only in their numbers share a group. The caller holds mu.
 func (l *limiter) groupOf(message string) *group {
 	name := strings.Map(dropDigit, message)
 	if l.groups[name] == nil && len(l.groups) >= maxGroups {

@@ -70,7 +70,7 @@ func AffectsAll(err error) bool {
 	return errs.CodeOf(err) == errs.Unavailable && (!answered || refused.Reason == gomail.ErrSMTPMailFrom)
 }
 
-// MayHaveArrived reports whether Deliver has failed only for want of an answer to the whole message.
+// MayHaveArrived reports whether Deliver failed only because no answer came after the whole message was sent.
 func MayHaveArrived(err error) bool {
 	refused, ok := errors.AsType[*gomail.SendError](err)
 	return ok && refused.Reason == gomail.ErrSMTPDataClose && refused.ErrorCode() == 0

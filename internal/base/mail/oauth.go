@@ -87,7 +87,7 @@ type tokenSource struct {
 	web   *http.Client
 	now   func() time.Time
 
-	// turn is a lock that a context can interrupt. It guards the fields below, and lets one request serve all who wait.
+	// turn is a lock that a context can interrupt. It guards the fields below, so one token request serves all waiting callers.
 	turn    chan struct{}
 	cached  *oauth2.Token // nil: there is none
 	renewAt time.Time     // zero: its life is unknown, so it is used until the mail server rejects it
@@ -166,7 +166,7 @@ func oauthError(format string, args ...any) error {
 	return errs.Wrap(errs.Unavailable, errOAuth, fmt.Sprintf(format, args...))
 }
 
-// tokenRemedies has what to do about the error codes of RFC 6749, 5.2, and about those of Microsoft Entra.
+// tokenRemedies maps the error codes of RFC 6749, 5.2, and those of Microsoft Entra, to advice.
 var tokenRemedies = map[string]string{
 	"invalid_client":         "check the client id, and whether the client secret is right and has not expired",
 	"invalid_scope":          "check the scope",

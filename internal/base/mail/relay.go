@@ -126,8 +126,8 @@ func greeting(domain string, local net.Addr) string {
 	return "[" + ip.String() + "]"
 }
 
-// badRecipient has the enhanced status codes that blame the recipient's address (RFC 3463, RFC 7505). Any other answer to RCPT
-// may be about us, or pass: Postfix reports a refused client, greeting or sender there, and a full mailbox is emptied.
+// badRecipient lists the enhanced status codes that blame the recipient's address (RFC 3463, RFC 7505). Any other answer to RCPT may
+// be about us, or be temporary: Postfix reports a refused client, greeting or sender there, and a full mailbox can be emptied.
 var badRecipient = []string{"5.1.1", "5.1.2", "5.1.3", "5.1.4", "5.1.6", "5.1.10", "5.2.1"}
 
 // classify gives the failure of a connection its code and its public message.

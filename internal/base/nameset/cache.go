@@ -14,7 +14,7 @@ type Source interface {
 	Among(ctx context.Context, names []string) ([]string, error)
 }
 
-// maxStale bounds the changed names that wait to be read. Beyond it, all are read anew.
+// maxStale limits the changed names that wait to be read. Beyond it, the whole set is read again.
 const maxStale = 50_000
 
 // A Cache keeps a stored set in memory. It is read once, and afterwards only the names that are marked as stale.

@@ -41,7 +41,7 @@ func Compare(a, b string) int {
 	return strings.Compare(a, b)
 }
 
-// commonPrefix returns the length of what a and b both start with, short of a number that may go on.
+// commonPrefix returns the length of the common prefix of a and b, excluding a final number that may continue.
 func commonPrefix(a, b string) int {
 	length := 0
 	for i := 0; i < len(a) && i < len(b) && a[i] == b[i]; i++ {

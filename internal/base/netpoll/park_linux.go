@@ -9,8 +9,8 @@ import (
 
 // A parking lets a worker wait for an epoll in Go's scheduler, without holding a processor.
 //
-// It is a second epoll, which Go's own poller watches. That has the first one with EPOLLONESHOT, and only
-// a worker that parks arms it. So Go's poller hears nothing of a busy server's events.
+// It is a second epoll, which Go's own poller watches. The first epoll is registered in it with EPOLLONESHOT, and
+// only a worker that parks arms it. So the events of a busy server never reach Go's poller.
 type parking struct {
 	file *os.File
 	raw  syscall.RawConn

@@ -5,8 +5,8 @@ import "sync/atomic"
 // States of a Reader.
 const (
 	idle    = iota
-	running // somebody reads it
-	again   // and has to look again
+	running // a goroutine is reading the connection
+	again   // as running, and that goroutine must check for data again
 	ended
 )
 
@@ -21,18 +21,18 @@ type Reader struct {
 // Polled reports whether a Handler reads the connection.
 func (r *Reader) Polled() bool { return r.polled.Load() }
 
-// Later has t done soon, as Poller.Later.
+// Later schedules t to run soon, like Poller.Later.
 func (r *Reader) Later(t Task) { r.p.Later(t) }
 
-// Kick has Ready called, whether there is something to read or not.
+// Kick causes a call of Ready, whether or not there is something to read.
 func (r *Reader) Kick() {
 	if r.polled.Load() && r.claim() {
 		go r.serve(&r.p.apart) // the handler waits for it before it calls the connection gone
 	}
 }
 
-// claim reports whether the caller is the one to serve r. If not, whoever does
-// will look again.
+// claim reports whether the caller must serve r. If not, the goroutine that is
+// serving r will check for data again.
 func (r *Reader) claim() bool {
 	for {
 		switch s := r.state.Load(); s {
@@ -50,7 +50,7 @@ func (r *Reader) claim() bool {
 	}
 }
 
-// run serves r if nobody does.
+// run serves r unless another goroutine is serving it.
 func (r *Reader) run(w *Worker) {
 	if r.claim() {
 		r.serve(w)

@@ -28,8 +28,8 @@ func Certificate(key ed25519.PrivateKey, names ...string) (tls.Certificate, erro
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, nil
 }
 
-// anchorTemplate is what the certificate of an identity says that its issuer is.
-// It has no end that counts: an identity is good as long as the two are paired.
+// anchorTemplate returns the issuer that the certificate of an identity names.
+// In practice it never expires: an identity is valid for as long as the two processes are paired.
 func anchorTemplate() *x509.Certificate {
 	return &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "KeepMQ identity"},
@@ -38,9 +38,9 @@ func anchorTemplate() *x509.Certificate {
 	}
 }
 
-// Trust returns a pool in which nobody is trusted but the holders of keys. TLS
-// takes anchors as certificates, and looks at the name and the key in them, not at
-// who signed them; so each is signed with a key that is thrown away.
+// Trust returns a pool that trusts only the holders of keys. TLS needs trust anchors
+// in the form of certificates, but checks only their name and key, not who signed
+// them. So each is signed with a throwaway key.
 func Trust(keys ...ed25519.PublicKey) (*x509.CertPool, error) {
 	pool := x509.NewCertPool()
 	_, passing, err := ed25519.GenerateKey(rand.Reader)
@@ -61,7 +61,7 @@ func Trust(keys ...ed25519.PublicKey) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// Peer returns the key of who is on the other side of a connection.
+// Peer returns the public key of the other end of a connection.
 func Peer(s *tls.ConnectionState) ed25519.PublicKey {
 	if s == nil || len(s.PeerCertificates) == 0 {
 		return nil

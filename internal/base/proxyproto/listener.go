@@ -24,7 +24,7 @@ const (
 	missingEvery = time.Hour // probes come without a header all day
 )
 
-// A Config says whose headers a listener believes.
+// A Config says whose headers a listener trusts.
 type Config struct {
 	Trusted    []netip.Prefix
 	MaxPending int // trusted connections that are not accepted yet; further ones wait in the system's backlog

@@ -83,7 +83,7 @@ func (l *Limiter[K]) refill(b Bucket[K], now time.Time) *state {
 		s = &state{tokens: rate.NewLimiter(rate.Every(b.Every), b.Burst), now: now}
 		l.buckets[b.Key] = s
 	}
-	// If the clock was set far back, nobody must wait until it is as late again.
+	// If the clock was set far back, callers must not have to wait until it catches up.
 	if now.After(s.now) || s.now.Sub(now) > 5*time.Minute {
 		s.now = now
 	}

@@ -28,7 +28,7 @@ const BytesPerPart = 200
 // ErrTooLarge is returned for a pattern that costs more than its limit.
 var ErrTooLarge = errors.New("the regular expression is too large")
 
-// What is slow in the parser.
+// The costs of the constructs that are slow to parse.
 const (
 	tableCost    = 100     // \pL and the like copy a table of Unicode
 	foldsPerPart = 25      // ignoring the case of a range visits each of its characters

@@ -1,4 +1,4 @@
-// Package repeatflag decides what a flag means that is given more than once. On its own, pflag keeps the last value without a word.
+// Package repeatflag handles flags that are given more than once. By default, pflag silently keeps the last value.
 //
 // A flag that takes a list takes all values. Any other is refused if they differ, unless it is marked with Join.
 package repeatflag
@@ -27,7 +27,7 @@ func Join(flags *pflag.FlagSet, name, separator string) {
 // Appends marks a flag whose own type collects its values. The lists of pflag need no mark.
 func Appends(flags *pflag.FlagSet, name string) { annotate(flags, name, appendsKey, "") }
 
-// Advise sets what the refusal of some flags tells the user to do instead.
+// Advise sets the advice that the error gives when one of the named flags is repeated.
 func Advise(flags *pflag.FlagSet, remedy string, names ...string) {
 	for _, name := range names {
 		annotate(flags, name, remedyKey, remedy)

@@ -18,7 +18,7 @@ import (
 // maxNesting is how deep the JSON of a schema may be. Checking it takes quadratic memory.
 const maxNesting = 200
 
-// What a compiled schema takes, in bytes, at most.
+// Upper bounds on the memory of a compiled schema, in bytes.
 const (
 	bytesPerByte = 50   // of its text
 	bytesPerPart = 1000 // of its weight
@@ -27,7 +27,7 @@ const (
 // A Schema is a JSON Schema. Once compiled, it is safe for concurrent use.
 type Schema struct {
 	Document map[string]any
-	Weight   int // of how many parts it is made
+	Weight   int // the number of parts that it is made of
 	Size     int // estimated bytes of memory, once compiled
 	// Rebased says that a reference leads into a part with an id of its own. That changes what further
 	// references mean, so Weight may be too low.
@@ -60,7 +60,7 @@ func Parse(text string) (*Schema, error) {
 	return s, nil
 }
 
-// Compile prepares Validate. draft applies unless the schema names one. The keywords in without do not count at its top.
+// Compile prepares s for Validate. draft is the default JSON Schema draft. The keywords in without are ignored at the top level.
 func (s *Schema) Compile(draft *jsonschema.Draft, without ...string) error {
 	form := maps.Clone(s.Document)
 	for _, keyword := range without {
@@ -99,14 +99,14 @@ func (s *Schema) Validate(v any) error {
 	return err
 }
 
-// nowhere has no schemas: nothing is fetched or read for a stranger.
+// nowhere is a loader that finds no schemas, so an untrusted schema cannot cause a fetch or a file read.
 type nowhere struct{}
 
 func (nowhere) Load(string) (any, error) {
 	return nil, errors.New("a schema must not refer to another document")
 }
 
-// Brief returns the first thing that an error of Validate says, in a line. It may quote the value.
+// Brief returns the first problem in an error of Validate, as one line. It may quote the value.
 func Brief(err error) string {
 	var v *jsonschema.ValidationError
 	for errors.As(err, &v) && len(v.Causes) > 0 {

@@ -13,20 +13,20 @@ import (
 // referred to: a value is compared with all of them.
 const maxWeight = 2000
 
-// A weigher counts what a value is compared with. A schema that refers to itself, or
-// twice to what refers twice to another and so on, is small to write and never ends.
+// A weigher counts the subschemas that a value is compared with. A short schema can make validation endless, by
+// referring to itself or through a chain of schemas that each refer twice to the next.
 type weigher struct {
 	document map[string]any
 	known    map[string]int // by reference; -1: it is being weighed
 	rebased  bool           // see Schema.Rebased
 }
 
-// within are the words of a schema that have schemas in them: one, a list or, under any
-// names, several. Definitions count where they are referred to.
+// within lists the keywords that contain subschemas: a single one, a list, or an object with arbitrary
+// names. Definitions are counted where they are referred to.
 var within = strings.Fields(`properties patternProperties dependencies dependentSchemas allOf anyOf oneOf not if then else items prefixItems
 	additionalItems additionalProperties contains propertyNames unevaluatedItems unevaluatedProperties contentSchema`)
 
-// anchors are words that change what a reference means.
+// anchors lists the keywords that change the meaning of a reference.
 var anchors = strings.Fields(`id $id $anchor $dynamicRef $dynamicAnchor $recursiveRef $recursiveAnchor`)
 
 func (w *weigher) weigh(v map[string]any) (n int, err error) {
@@ -91,7 +91,7 @@ func listed(v any) (n int) {
 	return n
 }
 
-// follow weighs what a reference means.
+// follow returns the weight of a reference's target.
 func (w *weigher) follow(ref string) (int, error) {
 	if n, ok := w.known[ref]; n < 0 {
 		return 0, errors.New("it contains itself")

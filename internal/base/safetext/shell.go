@@ -2,7 +2,7 @@ package safetext
 
 import "strings"
 
-// ShellWord quotes a word for a POSIX shell, if it has to be.
+// ShellWord quotes a word for a POSIX shell, if it needs quoting.
 func ShellWord(word string) string {
 	plain := func(c rune) bool {
 		return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || strings.ContainsRune("_-./:@%+=,", c)

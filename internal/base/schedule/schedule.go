@@ -47,7 +47,7 @@ func (s Spec) Words() string {
 	return cmp.Or(s.Days, "every day") + at
 }
 
-// Location returns the Spec's zone. An offset is none, since it would be an hour off for half of the year.
+// Location returns the Spec's zone. A fixed offset is not accepted, since it would be an hour off for half of the year.
 func (s Spec) Location() (*time.Location, error) {
 	zone, err := zones.Load(s.Zone)
 	if err != nil || s.Zone == "" || s.Zone == "Local" || s.Zone == "localtime" {
@@ -113,8 +113,8 @@ func parseCron(s Spec) (Schedule, error) {
 // cronFields has the first value of each field of an expression, and how many values it has.
 var cronFields = []struct{ first, size int }{{0, 60}, {0, 24}, {1, 31}, {1, 12}, {0, 7}}
 
-// withoutIdleSteps replaces each range whose step leaves only its first value, such as */60, by that value. A crontab
-// takes those, and the parser does not. A step beyond its field stays a mistake: */90 would not mean every 90 minutes.
+// withoutIdleSteps replaces each range whose step leaves only its first value, such as */60, by that value. A crontab accepts
+// such ranges, but the parser does not. A step larger than its field is still an error: */90 would not mean every 90 minutes.
 func withoutIdleSteps(expression string) string {
 	fields := strings.Fields(expression)
 	if len(fields) != len(cronFields) {
@@ -240,8 +240,8 @@ func onWall(t time.Time) time.Time {
 	return t.UTC().Add(time.Duration(offset) * time.Second)
 }
 
-// Last returns the schedule's last time that is after one time and not after another, or the zero time.
-// It looks back from the end in doubling steps, so a long outage costs little.
+// Last returns the schedule's last time in the interval (after, until], or the zero time.
+// It searches backwards from until in doubling steps, so a long outage costs little.
 func (s Schedule) Last(after, until time.Time) (last time.Time) {
 	from := until
 	for step := time.Minute; last.IsZero() && from.After(after); step = min(2*step, 365*24*time.Hour) {

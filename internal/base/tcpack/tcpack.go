@@ -14,9 +14,9 @@ const longestPause = 50 * time.Millisecond
 
 var errStalled = errors.New("the peer has stopped acknowledging")
 
-// Wait returns once the peer has acknowledged all that was written to c before the call.
-// It fails if check does, which it calls after each pause, or if nothing is acknowledged for
-// as long as stall. It returns at once if the system or the connection cannot tell.
+// Wait returns once the peer has acknowledged everything that was written to c before the call.
+// It calls check after each pause, and fails if check fails or if nothing is acknowledged for the
+// duration stall. It returns at once if the system or the connection does not report acknowledgements.
 func Wait(c net.Conn, stall time.Duration, check func() error) error {
 	raw := socketOf(c)
 	if raw == nil {
@@ -67,9 +67,9 @@ func DiscardOnClose(c net.Conn) {
 	}
 }
 
-// LimitUnsent has writes to c wait while the kernel holds that many bytes that it has not sent yet.
-// Bytes on their way do not count, so it does not slow a fast link with a long round trip.
-// It does nothing if the system or the connection cannot do that.
+// LimitUnsent makes writes to c block while the kernel holds the given number of unsent bytes.
+// Bytes in flight do not count, so it does not slow a fast link with a long round trip.
+// It does nothing if the system or the connection does not support this.
 func LimitUnsent(c net.Conn, bytes int) {
 	if raw := socketOf(c); raw != nil {
 		limitUnsent(raw, bytes)

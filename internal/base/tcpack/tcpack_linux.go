@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// progress returns how many bytes the peer has acknowledged, and how many it has yet to.
-// Bytes that are acknowledged between the two questions make the sum too small, never too large.
+// progress returns how many bytes the peer has acknowledged, and how many are still unacknowledged.
+// Bytes that are acknowledged between the two system calls make the sum too small, never too large.
 func progress(raw socket) (acked, queued uint64, err error) {
 	var infoErr, queueErr error
 	err = raw.Control(func(fd uintptr) {

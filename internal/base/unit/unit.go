@@ -57,7 +57,7 @@ func defineAll() map[string]definition {
 // IsKnown reports whether a unit's quantity is known.
 func IsKnown(name string) bool { return definitions[name].quantity != "" }
 
-// IsMomentary reports whether a unit is known to describe a moment, as kW does, so that no counter has it.
+// IsMomentary reports whether a unit is known to measure an instantaneous value, as kW does. A counter cannot have such a unit.
 func IsMomentary(name string) bool {
 	counted := []string{"energy", "reactive energy", "charge", "length", "volume", "mass", "time", "data"}
 	return IsKnown(name) && !slices.Contains(counted, definitions[name].quantity)

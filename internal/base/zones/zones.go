@@ -50,7 +50,7 @@ func sourcesWith(folder string) (all []fs.FS) {
 
 var releaseName = regexp.MustCompile(`^(?:# version )?(\d{4}[a-z])`)
 
-// releaseIn returns the release of the zone files in a folder, or "" if it does not say. Linux has the first file, and macOS the second.
+// releaseIn returns the release of the zone files in a folder, or "" if it is unknown. It tries the file that Linux has, then that of macOS.
 func releaseIn(folder string) string {
 	for _, name := range []string{"tzdata.zi", "+VERSION"} {
 		if match := releaseName.FindStringSubmatch(firstLine(filepath.Join(folder, name))); match != nil {
@@ -123,7 +123,7 @@ func load(from []fs.FS, name string) (*time.Location, error) {
 	return time.LoadLocationFromTZData(name, data)
 }
 
-// LocalName returns what this machine calls its zone, or "" if that cannot be found, as on Windows. It may be no zone's name.
+// LocalName returns this machine's name for its zone, or "" if that cannot be found, as on Windows. It may not be a valid zone name.
 func LocalName() string {
 	name, set := os.LookupEnv("TZ")
 	if !set {
