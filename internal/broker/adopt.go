@@ -52,10 +52,10 @@ func (b *Broker) adoptWills(ctx context.Context, e engine.Router) error {
 	return errs.While("recover wills", err)
 }
 
-// A sweep is the key of the chore that looks for an organisation's deleted principals.
+// A sweep is the key of the chore that finds an organisation's deleted principals.
 type sweep auth.OrgID
 
-// adoptOrg sets an organisation's limits. The broker with its first partition then starts the sweep of all.
+// adoptOrg sets an organisation's limits. The broker that has partition 0 then starts the sweep of all its partitions.
 func (b *Broker) adoptOrg(ctx context.Context, id engine.PartitionID) error {
 	if !b.stores(id) {
 		return nil
@@ -106,8 +106,8 @@ func (b *Broker) touch(id engine.SessionID) {
 	}
 }
 
-// recoverWills schedules the wills that e keeps: all of them if only is nil. It returns
-// the sessions to look at again, which after an error is only.
+// recoverWills schedules the wills that e stores for the sessions in only, or for all sessions if only is nil.
+// It returns the sessions to try again. After an error, it returns only unchanged.
 func (b *Broker) recoverWills(ctx context.Context, e engine.Router, only sessionSet) (sessionSet, error) {
 	touched, again := sessionSet{}, sessionSet{}
 	b.mu.Lock()
@@ -143,8 +143,8 @@ func (b *Broker) recoverWill(w engine.Will, touched sessionSet) bool {
 	return true
 }
 
-// unreadableWill deals with a will that cannot be read, and reports false if that may
-// pass. If its organisation is gone, and the key with it, the engine has yet to hear of that.
+// unreadableWill handles a will that cannot be read, and reports false if the failure may be temporary.
+// If the organisation has been deleted, and its key with it, the engine does not know yet, so this drops the organisation.
 func (b *Broker) unreadableWill(ctx context.Context, id engine.SessionID, why error) (settled bool) {
 	org := auth.Principal{Org: id.Owner.Org}
 	switch gone, err := b.isGone(ctx, org); {

@@ -15,8 +15,8 @@ import (
 // rejectTimeout bounds how long a connection's reader waits for room for a rejection.
 const rejectTimeout = time.Second
 
-// rejectAsAWS answers a request to a missing service of AWS IoT on its /rejected, and reports whether it has.
-// MQTT 3.1.1 could only close the connection, upon which AWS's SDKs reconnect and repeat the request for ever.
+// rejectAsAWS answers a request to an unsupported AWS IoT service on its /rejected topic, and reports whether it did.
+// MQTT 3.1.1 could only close the connection, and AWS's SDKs would then reconnect and repeat the request for ever.
 func (c *conn) rejectAsAWS(request string, refusal error) bool {
 	name, ok := c.grant.Load().AWSRejection(request)
 	if !ok || c.version >= mqtt.V5 {

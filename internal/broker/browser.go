@@ -7,10 +7,10 @@ import (
 
 // Chromium cancels a WebSocket if the server asks for a client certificate, even an optional one, and
 // whichever authorities it names (OnCertificateRequested in its net/websockets/websocket_stream.cc).
-// The request is part of the handshake, so only the ClientHello can tell whom not to ask.
+// The request is part of the handshake, so only the ClientHello can show which clients must not be asked.
 //
-// That takes nothing from a browser that has a certificate: upgrade refuses it from a page of another
-// origin, and this port serves no pages.
+// A browser that has a certificate loses nothing by this: upgrade refuses a certificate from a page of
+// another origin, and this port serves no pages.
 
 // TLS extensions, by their numbers.
 const (

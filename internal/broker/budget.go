@@ -15,9 +15,9 @@ const defaultOutboundBytes = 128 << 20
 // An outboundBudget accounts for the messages that a broker keeps in memory for clients that have not
 // taken them yet. All clients share it, so one that is reading can fall far behind in a burst.
 //
-// A message is kept once, however many clients of its organisation wait for it. A charge is never
-// refused. Instead, whoever has charged calls reclaim, which takes memory from the clients that are
-// stalled or hold most.
+// A message is stored once, however many clients of its organisation wait for it. A charge is never
+// refused. Instead, the code that made the charge calls reclaim, which frees memory from the clients
+// that are stalled or hold the most.
 //
 // Lock order: reclaiming, then a connection's out.mu, then mu.
 type outboundBudget struct {
@@ -119,7 +119,7 @@ func (b *outboundBudget) chargeLocked(t *tenant, n int) {
 	t.outboundBytes += int64(n)
 }
 
-// setHolder adds a connection to those that reclaim looks at, or removes it.
+// setHolder adds a connection to those that reclaim considers, or removes it.
 func (b *outboundBudget) setHolder(c *conn, holds bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -130,8 +130,8 @@ func (b *outboundBudget) setHolder(c *conn, holds bool) {
 	}
 }
 
-// takeLargeBuffer reports whether one more connection may fill a large buffer. Together, those
-// buffers take at most a quarter as much as the budget, and are not part of it.
+// takeLargeBuffer reports whether one more connection may fill a large buffer. Together, these
+// buffers are limited to a quarter of the budget's size, and are not charged to the budget.
 func (b *outboundBudget) takeLargeBuffer() bool {
 	for {
 		taken := b.largeBuffers.Load()

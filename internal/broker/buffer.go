@@ -14,13 +14,13 @@ import (
 const (
 	// bufferLimit is the backlog from which a connection's buffer takes no more messages.
 	bufferLimit = 32 << 10
-	// largeBufferLimit replaces it for some busy connections, which saves them the way through the budget.
+	// largeBufferLimit replaces bufferLimit for some busy connections, so that their messages need not go through the budget.
 	largeBufferLimit = 512 << 10
 	// overshoot is how far the last message may exceed either limit and still be copied.
 	overshoot = 16 << 10
 	// minAttached is the size of a packet below which attaching its payload is not worth it.
 	minAttached = 1 << 10
-	// maxUnsent bounds what the kernel holds for a client beyond the bytes on their way, which would otherwise be megabytes.
+	// maxUnsent limits the unsent bytes that the kernel holds for a client, which could otherwise be megabytes. Bytes in flight do not count.
 	maxUnsent = 128 << 10
 )
 
@@ -61,7 +61,7 @@ func (c *conn) hasRoomLocked() bool { return c.fitsLocked(c.out.backlog()) }
 // They take turns with pending messages, which would otherwise fill the buffer first every time.
 func (c *conn) mayPullLocked() bool { return c.out.othersTurn || c.hasRoomLocked() }
 
-// overfullLocked reports whether answers have filled the buffer beyond what messages may.
+// overfullLocked reports whether responses have filled the buffer beyond the limit for messages.
 func (c *conn) overfullLocked() bool { return !c.fitsLocked(c.out.encoded() - slack) }
 
 // appendPublishLocked puts a PUBLISH of size bytes into the buffer. s is m as the client gets it.
@@ -75,7 +75,7 @@ func (c *conn) appendPublishLocked(m *engine.Message, s *mqtt.Shared, p *mqtt.De
 		c.showSentLocked(from)
 		return
 	}
-	how := *p // AppendPublishHead moves it to the heap, which must not happen to every message's
+	how := *p // copied, because AppendPublishHead makes it escape to the heap, which must not happen for every message
 	o.buf = mqtt.AppendPublishHead(o.take(), c.version, s, &how)
 	sent := *m
 	sent.Payload = s.Payload
@@ -97,7 +97,7 @@ func (c *conn) releaseAttachedLocked(attached []attachment) {
 // writeAttached writes b with the payloads that belong into it. out.mu is not held.
 func (c *conn) writeAttached(b []byte, attached []attachment, deadline time.Time) error {
 	if len(attached) > 0 {
-		c.b.outbound.reclaim() // whoever attached them held out.mu, and could not
+		c.b.outbound.reclaim() // the code that attached them held out.mu, so it could not reclaim
 	}
 	from := 0
 	for _, a := range attached {

@@ -17,8 +17,8 @@ type Client struct {
 	Waiting       int64 // QoS 1 and 2 messages in memory that it has not acknowledged
 }
 
-// ListClients returns the connections of an organisation that have had their CONNACK and
-// are not ending, in no order. The error is always nil; that of a remote broker is not.
+// ListClients returns the connections of an organisation that have had their CONNACK and are
+// not ending, in no particular order. The error is always nil; only a remote broker can fail.
 func (b *Broker) ListClients(_ context.Context, org auth.OrgID) ([]Client, error) {
 	var all []Client
 	for _, c := range b.covered(auth.Principal{Org: org}) {

@@ -16,8 +16,8 @@ import (
 // it, learns whether that very client has acknowledged it, and decides whether to send it again.
 type Direct struct {
 	To Recipient
-	// ID tells a repeat. A connection that still has, or has lately acknowledged, a message with
-	// this ID is not sent it again. "": it is always sent.
+	// ID identifies duplicates. A message is not sent to a connection that still has a message with
+	// this ID in flight, or has recently acknowledged one. If ID is "", the message is always sent.
 	ID string
 	// Topic and ResponseTopic are as the organisation names them. ResponseTopic may be empty.
 	Topic         topic.Name
@@ -33,8 +33,8 @@ type Direct struct {
 type Recipient struct {
 	Who    auth.Principal
 	Client string // "": any client identifier
-	// Named are the levels, from 0, at which the subscription must have no wildcard. That tells a
-	// device from an observer who has the same credential.
+	// Named lists the topic levels, from 0, at which the subscription must have no wildcard. This
+	// distinguishes a device from an observer that uses the same credential.
 	Named []int
 	// Unsubscribed lets a connection without a subscription get it too, with QoS 0, if it may receive the topic.
 	Unsubscribed bool
@@ -54,7 +54,7 @@ const (
 	TooLarge                    // it is above the client's Maximum Packet Size, and was not sent
 )
 
-// takes reports whether a subscription of the recipient is one for a topic.
+// takes reports whether the filter f matches a topic, and has no wildcard at the levels in Named.
 func (r Recipient) takes(f topic.Filter, name topic.Name) bool {
 	if !f.Match(name) {
 		return false
@@ -65,7 +65,7 @@ func (r Recipient) takes(f topic.Filter, name topic.Name) bool {
 
 // SendDirect sends m to the newest connection of its recipient that subscribes to it and may receive it,
 // with QoS 1 at most. It waits for the acknowledgement until the connection or ctx ends.
-// The error is always nil; that of a remote broker is not.
+// The error is always nil; only a remote broker can fail.
 func (b *Broker) SendDirect(ctx context.Context, m Direct) (Outcome, error) {
 	if m.To.Who.Kind == auth.AnyKind {
 		return NotSent, nil
@@ -89,7 +89,7 @@ func (b *Broker) SendDirect(ctx context.Context, m Direct) (Outcome, error) {
 	return NotSent, nil
 }
 
-// directDelivery returns how the connection's subscriptions take m, and whether any does.
+// directDelivery returns how m is delivered under the connection's subscriptions, and whether any of them matches.
 func (c *conn) directDelivery(m *Direct) (d engine.Delivery, subscribed bool) {
 	c.turn.Lock()
 	defer c.turn.Unlock()

@@ -28,7 +28,7 @@ type directFlight struct {
 	expired bool        // expiry now measures ackGrace
 }
 
-// directFlights are those of one connection. out.mu guards them.
+// directFlights holds the direct messages of one connection. out.mu guards it.
 type directFlights struct {
 	open    map[uint16]*directFlight // by packet identifier
 	settled []*directFlight          // the oldest first

@@ -34,7 +34,7 @@ func (b *Broker) dropIfGone(ctx context.Context, p auth.Principal) error {
 	return b.drop(p)
 }
 
-// drop ends everything that is kept of a deleted principal. Only the broker that has the engine touches it.
+// drop removes all state of a deleted principal. Only the broker that has the engine changes the engine.
 func (b *Broker) drop(p auth.Principal) error {
 	if p.Kind == auth.AnyKind {
 		b.cfg.LimitLog.Forget(string(p.Org))
@@ -51,7 +51,7 @@ func (b *Broker) drop(p auth.Principal) error {
 	return b.forgetAll(ctx, p)
 }
 
-// forgetAll ends everything that is kept of a principal.
+// forgetAll removes all state of a principal.
 func (b *Broker) forgetAll(ctx context.Context, p auth.Principal) error {
 	b.mu.Lock()
 	for id := range b.wills {

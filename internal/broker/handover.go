@@ -15,9 +15,9 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// Releases of cluster.versionRelay serve all connections of an organisation on the leader of its group. Their nodes
-// authenticate a client, send the leader a handover, and from then on only relay bytes. This file is the
-// leader's end, which a rolling upgrade from those releases needs.
+// Releases with cluster.versionRelay serve all connections of an organisation on the leader of its group. Their nodes
+// authenticate a client, send the leader a handover, and from then on only relay bytes. This file implements the
+// leader's side, which is needed for a rolling upgrade from those releases.
 
 // A handover introduces an authenticated client. It holds no secret of the client.
 type handover struct {

@@ -17,7 +17,7 @@ type posterRate struct{ messages, bytes quota.Bucket }
 // limit. It needs no lock, because the port speaks HTTP/1.1, whose requests follow each other.
 type posterRates struct {
 	byClient map[auth.Principal]*posterRate
-	pace     *paceDetector // of the connection, which is what a late answer holds up; nil: it has posted nothing
+	pace     *paceDetector // one for the whole connection, because a late answer delays all its requests; nil: nothing was posted yet
 }
 
 func (p *posterRates) paceDetector() *paceDetector {
@@ -43,7 +43,7 @@ func (p *posterRates) of(who auth.Principal) *posterRate {
 	return rate
 }
 
-// makeRoom forgets the clients that have been idle, or all if too few have. That gives a client no more than a new connection would.
+// makeRoom forgets the idle clients, or all clients if too few are idle. That gives a client no more than a new connection would.
 func (p *posterRates) makeRoom() {
 	now := quota.Now()
 	maps.DeleteFunc(p.byClient, func(_ auth.Principal, rate *posterRate) bool {

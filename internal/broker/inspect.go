@@ -17,7 +17,7 @@ type Inquiry struct {
 	Topic    *topic.Name // if set, also whether each may receive it
 }
 
-// A Verdict says whether a client's grant lets a topic through. Releases share the values.
+// A Verdict says whether a client's grant allows a topic. Its values must be the same in all releases.
 type Verdict byte
 
 // The verdicts.
@@ -87,7 +87,7 @@ func throughput(before, now Carried) Throughput {
 }
 
 // InspectClients returns the state of those sessions that have an open connection here.
-// The error is always nil; that of a remote broker is not.
+// The error is always nil; only a remote broker can fail.
 func (b *Broker) InspectClients(_ context.Context, q Inquiry) ([]ClientState, error) {
 	var all []ClientState
 	for _, id := range q.Sessions {

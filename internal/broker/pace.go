@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// leastPause is the time after an acknowledgement from which a message is no reaction to it. It is above
+	// A message that comes leastPause or more after an acknowledgement is not a reaction to it. The value is above
 	// the round trip of a satellite link, and below the period of a device that reports every second.
 	leastPause = 800 * time.Millisecond
 	// leastDelay is the shortest wait for an acknowledgement that says anything about the client.
@@ -17,7 +17,7 @@ const (
 	// serialGap is the longest gap of a client with one message at a time that counts as waiting, however much it varies.
 	// A delay would slow such a client down by a quarter or more.
 	serialGap = 400 * time.Millisecond
-	// timerMemory is how long a client's period counts as that of a timer, once it has shown that.
+	// timerMemory is how long the detector remembers that a client sends on a timer with a given period.
 	timerMemory = 2 * time.Minute
 )
 
@@ -34,17 +34,17 @@ const (
 	lastProbe  = 10 * time.Minute
 )
 
-// A paceDetector tells whether a client is held up by its acknowledgements. If not, its messages are paced.
+// A paceDetector detects whether a client waits for its acknowledgements. If it does not, its messages are paced.
 //
 // A round is the messages from one acknowledgement to the next, and its gap is the time from that acknowledgement
 // to its first message. The messages of a round were not waiting for each other, and share one verdict. A client that
 // waits has about the same gap in each round, however late the acknowledgement was: its round trip and its own
 // work. The gaps of other clients vary, or shrink by as much as the acknowledgement is delayed.
 //
-// So each similar gap raises a score, and each other one lowers it. A client whose work between messages varies is known by
-// something else: it never sends while an acknowledgement is due, however long that takes. A new connection counts as waiting, since
-// its device may want to sleep. A lone round between two pauses ends that. While acknowledgements are prompt, a fast
-// timer looks like a client that waits. So now and then a round is paced as a probe, or four if the gaps vary.
+// So each similar gap raises a score, and every other gap lowers it. A client whose work between messages varies is recognised
+// differently: it never sends while an acknowledgement is outstanding, however long that takes. A new connection counts as waiting,
+// since its device may want to sleep, until a single round comes between two pauses. While acknowledgements are prompt, a fast timer
+// looks like a client that waits. So now and then one round is paced as a probe, or four rounds if the gaps vary.
 //
 //	messages at 0, 10, 20 s       paced from the second on
 //	one every 200 ms              paced from 2 s on: the gap after the probe is shorter
@@ -144,7 +144,7 @@ func (p *paceDetector) keepsPeriod(gap, period time.Duration) bool {
 // judgePaced changes the score by the gap after a paced round.
 func (p *paceDetector) judgePaced(gap, period time.Duration) {
 	if time.Duration(p.acked-p.first) < leastDelay {
-		return // somebody else's commit has taken the round along
+		return // another client's commit included this round, so it was not delayed
 	}
 	fellSilent := time.Duration(p.acked-p.last) >= leastDelay
 	p.count(fellSilent && (max(gap, p.gap) < leastDelay/2 || p.follows(gap, period)))
@@ -154,8 +154,8 @@ func (p *paceDetector) judgePaced(gap, period time.Duration) {
 	}
 }
 
-// follows reports whether a round may have waited for its acknowledgement: it has followed that as the last one did, and
-// not a timer. Other short gaps count too, for a client that has never sent without one. That is noted as weak evidence.
+// follows reports whether a round may have waited for its acknowledgement: its gap is similar to the previous one, and no timer explains
+// that. Other short gaps count too if the client has never sent with an acknowledgement outstanding, but are noted as weak evidence.
 func (p *paceDetector) follows(gap, period time.Duration) bool {
 	similar := (gap - p.gap).Abs() <= gapJitter+min(gap, p.gap)/4
 	if similar && !p.keepsPeriod(gap, period) {

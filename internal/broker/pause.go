@@ -14,20 +14,20 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// A broker with a Lease learns of revocations from another process. While it cannot, its clients are
-// paused: they stay connected, and no message is taken from them or sent to them. Afterwards each goes
-// on as soon as its own grant is confirmed, and those that have something to send or receive go first.
+// A broker with a Lease learns of revocations from another process. While it cannot, its clients are paused:
+// they stay connected, but no message is accepted from them or sent to them. Afterwards each client resumes
+// as soon as its own grant is confirmed, and those that have something to send or receive resume first.
 
 // MaxPause is how long clients wait for a part of the server before they are disconnected.
 const MaxPause = 15 * time.Second
 
 const (
 	recheckEvery = 100 * time.Millisecond
-	// sweepStep is how many idle clients are asked about between two looks at those that wait.
+	// sweepStep is how many idle clients are confirmed between two checks of the waiting clients.
 	sweepStep = 512
 )
 
-// pauses are the connections that wait to go on.
+// pauses holds the connections that wait to resume.
 type pauses struct {
 	doubted atomic.Uint64 // the number of changes seen at the latest Doubt
 	wake    chan struct{}
@@ -37,13 +37,13 @@ type pauses struct {
 	sweep   bool // all grants in doubt are to be confirmed
 }
 
-// A pause says since when a connection waits, and why its grant was not confirmed last.
+// A pause records since when a connection has waited, and why the last attempt to confirm its grant failed.
 type pause struct {
 	since   time.Time
 	failure error
 }
 
-// add has a connection looked at. failure may be nil.
+// add registers a paused connection for resumePaused to check. failure may be nil.
 func (p *pauses) add(c *conn, failure error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -83,7 +83,7 @@ func (b *Broker) Doubt() {
 	p.sweep = true
 }
 
-// DoubtSome is Doubt for the clients that changed picks. It returns their number, and that of all clients.
+// DoubtSome is Doubt for the clients for which changed returns true. It returns their number, and the number of all clients.
 func (b *Broker) DoubtSome(changed func(auth.Ref) bool) (doubted, all int) {
 	// Counting comes first, so a login or a renewal that is under way asks again.
 	b.changes.Add(1)
@@ -124,14 +124,14 @@ func (c *conn) doubt(why error) {
 	c.b.pauses.add(c, why)
 }
 
-// markDoubted voids every confirmation of the grant that was asked for before the latest change, even one that is stored later.
+// markDoubted invalidates every confirmation of the grant that was requested before the latest change, even one that is stored later.
 func (c *conn) markDoubted() {
 	c.b.pauses.mu.Lock()
 	defer c.b.pauses.mu.Unlock()
 	c.doubted.Store(c.b.changes.Load())
 }
 
-// pausedLocked reports whether the connection must wait, and if so sees to it that it goes on later. out.mu is held.
+// pausedLocked reports whether the connection must wait, and if so arranges for it to resume later. out.mu is held.
 func (c *conn) pausedLocked() bool {
 	o := &c.out
 	if !o.paused && !c.trusted() {
@@ -161,7 +161,7 @@ func (c *conn) awaitTrust() error {
 // resumePaused confirms the grants that are in doubt whenever there is a lease, until Shutdown.
 func (b *Broker) resumePaused() {
 	p := &b.pauses
-	var idle []*conn // left to do of the latest sweep
+	var idle []*conn // the connections that the latest sweep has not confirmed yet
 	for b.watch.Err() == nil {
 		if len(idle) == 0 || b.lease() != nil {
 			select {
@@ -204,7 +204,7 @@ func (b *Broker) confirm(conns []*conn) {
 	}
 }
 
-// goOn ends the pause of a connection that is trusted again. It ends one whose grant cannot be confirmed for too long.
+// goOn resumes a connection that is trusted again. It closes a connection whose grant has stayed unconfirmed for too long.
 func (c *conn) goOn() {
 	o, p := &c.out, &c.b.pauses
 	o.mu.Lock()

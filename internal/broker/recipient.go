@@ -10,8 +10,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// The engine needs to know a client only if it shares a subscription, or if its queue could get messages that
-// it may not receive. Most clients subscribe to no more than they may have, and cost no call.
+// The engine needs to know about a client only if the client shares a subscription, or if its queue could get messages
+// that it may not receive. Most clients subscribe only to topics that they may receive, and need no call.
 
 // renewRecipient tells the engine about the client under a new grant, or for a session that it has resumed. turn is held.
 func (c *conn) renewRecipient(grant *auth.Grant) error {
@@ -22,7 +22,7 @@ func (c *conn) renewRecipient(grant *auth.Grant) error {
 	return c.tellRecipient(c.describe(fresh, grant, maps.Values(c.subs.of)), grant)
 }
 
-// widenRecipient tells the engine what it must know before the client has more subscriptions. turn is held.
+// widenRecipient updates the engine's description of the client before subscriptions are added. turn is held.
 func (c *conn) widenRecipient(grant *auth.Grant, more iter.Seq[engine.Subscription]) error {
 	var known engine.Recipient
 	if c.subs.recipient != nil {
@@ -31,7 +31,7 @@ func (c *conn) widenRecipient(grant *auth.Grant, more iter.Seq[engine.Subscripti
 	return c.tellRecipient(c.describe(known, grant, more), grant)
 }
 
-// describe adds to r what some subscriptions call for.
+// describe returns r with the window and the rights that the subscriptions require.
 func (c *conn) describe(r engine.Recipient, grant *auth.Grant, subs iter.Seq[engine.Subscription]) engine.Recipient {
 	for sub := range subs {
 		shared, queued := sub.Group != "", c.persistent && sub.QoS > 0
@@ -65,20 +65,20 @@ func (c *conn) tellRecipient(r engine.Recipient, grant *auth.Grant) error {
 	return nil
 }
 
-// Nothing acknowledges QoS 0, so the engine cannot see that a member has stopped reading. It is told when
-// stallBytes of such messages wait, and again when none does.
+// QoS 0 is never acknowledged, so the engine cannot see that a member of a shared subscription has stopped reading.
+// The broker tells it when stallBytes of such messages are waiting, and again when none are.
 const (
 	stallBytes = 16 << 10
 	stallPause = 20 * time.Millisecond // at least, between two such calls
 )
 
-// isStalledLocked returns what the engine should believe now.
+// isStalledLocked returns the stall state that the engine should have now.
 func (c *conn) isStalledLocked() bool {
 	o := &c.out
 	return o.waitingQoS0 >= stallBytes || o.stalled && o.waitingQoS0 > 0
 }
 
-// watchStallLocked sees to it that the engine learns of a change.
+// watchStallLocked makes sure that the engine learns of a change of the stall state.
 func (c *conn) watchStallLocked() {
 	o := &c.out
 	if o.shares && !o.tellingStall && o.end == nil && c.isStalledLocked() != o.stalled {
@@ -110,8 +110,8 @@ func (c *conn) tellStall() {
 	c.watchStallLocked()
 }
 
-// followRights has an engine in this process keep the rights of its absent clients up to date. If it did
-// so before, changes may have been missed.
+// followRights makes an engine in this process keep the rights of its disconnected clients up to date. If the
+// engine was already doing so, it may have missed changes.
 func (b *Broker) followRights(e engine.Router) {
 	follower, ok := e.(engine.RightsFollower)
 	if !ok || b.cfg.AbsentRights == nil {

@@ -19,13 +19,13 @@ import (
 // In both rounds, the next client is taken from the organisation that uses most. So an organisation
 // cannot displace another's readers by opening many connections that read a little.
 //
-// A client first loses its waiting QoS 0 messages. What else it holds is freed by ending its connection,
-// which is ranked separately by those bytes alone.
+// A client first loses its waiting QoS 0 messages. The rest of its memory is freed by ending its connection.
+// That step is ranked separately, by those remaining bytes alone.
 
 const (
-	// stallTime is how long a client takes nothing before it counts as stalled.
+	// stallTime is how long a client may read nothing before it counts as stalled.
 	stallTime = time.Second
-	// smallShare divides an equal share of the budget. All who hold less have at most an eighth of it together.
+	// smallShare is the divisor of an equal share of the budget. All clients below the result hold at most an eighth of the budget together.
 	smallShare = 8
 )
 
@@ -58,7 +58,7 @@ func (b *outboundBudget) reclaim() {
 // tight reports whether reclaim has more to free.
 func (b *outboundBudget) tight() bool { return b.used.Load() > b.limit-b.limit/8 }
 
-// rank returns the two rounds, each with the first to give way first.
+// rank returns the two rounds, each in the order of eviction.
 func (b *outboundBudget) rank() (stalled, others evictions) {
 	usedBy := map[*tenant]int64{}
 	b.mu.Lock()
@@ -159,13 +159,13 @@ func (c *conn) giveWay(end bool) {
 	}
 }
 
-// endBehindLocked ends the connection of a client for which no more than limit bytes can wait.
+// endBehindLocked ends the connection of a client that has fallen behind by more than limit bytes.
 func (c *conn) endBehindLocked(limit int, why string) {
 	c.noteEndedBehind(limit)
 	c.endLocked(ending{code: mqtt.QuotaExceeded, msg: why, urgent: true})
 }
 
-// noteEndedBehind counts such an end, and lets the client's owner see it.
+// noteEndedBehind counts a connection that was ended for falling behind, and reports it to the client's owner.
 func (c *conn) noteEndedBehind(limit int) {
 	c.b.metrics.dropSlow.Add(1)
 	c.noteLimit(quota.ClientOutbound, int64(limit), quota.Ended, 1)

@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// renewTimeout bounds one question to the Verifier after a change: a check that
-	// is not made in time is a refusal or, with a Lease, pauses the client.
+	// renewTimeout limits one call of the Verifier after a change. A check that
+	// times out counts as a refusal or, with a Lease, pauses the client.
 	renewTimeout = 500 * time.Millisecond
-	renewers     = 16 // questions asked at one time
+	renewers     = 16 // concurrent calls of the Verifier
 	renewBatch   = 64 // the most clients in one call of Config.RenewSome
 
 	renewAttempts = 10 // for a connection whose grant keeps changing meanwhile
@@ -29,9 +29,9 @@ type Renewal struct {
 	Err   error
 }
 
-// renew renews connections, as many at a time as there are renewers. A Verifier
-// that answers none of them in time is not asked about the rest: they would have
-// to wait, and nobody may who is revoked.
+// renew renews connections, with at most renewers calls at a time. If the Verifier
+// answers none of those in time, it is not asked about the other connections: they
+// would have to wait, and the check of a revoked client must not be delayed.
 func (b *Broker) renew(conns []*conn) {
 	ctx, cancel := context.WithCancel(b.life)
 	defer cancel()
@@ -41,7 +41,7 @@ func (b *Broker) renew(conns []*conn) {
 	if b.cfg.RenewSome != nil {
 		size = min(max(len(conns)/renewers, 1), renewBatch)
 	}
-	var unanswered atomic.Int64 // one after the other
+	var unanswered atomic.Int64 // consecutive calls that timed out
 	for range n {
 		wg.Go(func() {
 			for some := range work {
@@ -63,7 +63,7 @@ func (b *Broker) renew(conns []*conn) {
 }
 
 // endIfOrgRefused ends conns, and reports true, if their organisation is disabled or deleted.
-// That takes one question instead of one for each client.
+// That needs one call instead of one for each client.
 func (b *Broker) endIfOrgRefused(org auth.OrgID, conns []*conn) bool {
 	ctx, cancel := context.WithTimeout(b.life, renewTimeout/2) // leaves time to ask about each
 	defer cancel()
@@ -78,8 +78,8 @@ func (b *Broker) endIfOrgRefused(org auth.OrgID, conns []*conn) bool {
 	return true
 }
 
-// renewSome asks one question. It returns the connections that the answer left out,
-// and whether it came in time.
+// renewSome makes one call. It returns the connections that the answer left out,
+// and whether the answer came in time.
 func (b *Broker) renewSome(ctx context.Context, conns []*conn) (left []*conn, answered bool) {
 	b.asking.RLock()
 	defer b.asking.RUnlock()
@@ -106,9 +106,9 @@ func (b *Broker) renewSome(ctx context.Context, conns []*conn) (left []*conn, an
 	return conns[len(answers):], answered
 }
 
-// renew replaces the grant of a connection by the present one, or ends it. If
-// the client authenticates again meanwhile, it is the newer grant that counts,
-// and that is asked for. It reports whether the Verifier answered in time.
+// renew replaces the grant of a connection by the current one, or ends the connection.
+// If the client authenticates again meanwhile, the newer grant counts, and is
+// renewed instead. renew reports whether the Verifier answered in time.
 func (c *conn) renew(ctx context.Context) (answered bool) {
 	for range renewAttempts {
 		seen, old := c.b.changes.Load(), c.grant.Load()
@@ -124,8 +124,8 @@ func (c *conn) renew(ctx context.Context) (answered bool) {
 	return answered
 }
 
-// obey applies the answer about old, which was asked for after seen changes. It reports
-// false if the answer is out of date.
+// obey applies the result of renewing the grant old. seen is the count of changes when the renewal
+// was requested. obey reports false if the result is out of date.
 func (c *conn) obey(r Renewal, old *auth.Grant, seen uint64) bool {
 	switch {
 	case r.Err != nil && c.grant.Load() != old:

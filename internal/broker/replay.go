@@ -15,17 +15,17 @@ import (
 )
 
 // A bridge publishes all its retained messages again whenever it connects. They are delivered like any other, but
-// marked as engine.Message.Replayed. A device that wakes up and reports an unchanged value does much the same, and
-// that is a reading. So only a client that shows one of these signs is looked at:
+// marked as engine.Message.Replayed. A device that wakes up and reports an unchanged value behaves similarly, but
+// its message is a real reading. So only a client that shows one of these signs is checked for replays:
 //
 //   - the bridge bit, or a will on a bridge's state topic;
 //   - before it publishes on some topics, a subscription to them with No Local and Retain As Published, or an
 //     UNSUBSCRIBE from them without a subscription. Mosquitto does this for topics with "both" and "out";
 //   - replay.Property, with which KeepMQ's own bridges name their replays.
 //
-// Some builds of Mosquitto also queue their retained messages at each attempt to connect, so that the backlog of
-// a long outage has dozens of copies. Nothing in the backlog is a reading, then, unless it changes its topic. Mosquitto
-// numbers messages when it queues them, so the backlog is what has identifiers below that of the first (UN)SUBSCRIBE.
+// Some builds of Mosquitto also queue their retained messages at each attempt to connect, so the backlog of a long outage has
+// dozens of copies. A message in the backlog is therefore a reading only if it changes its topic's value. Mosquitto numbers messages
+// when it queues them, so the backlog consists of the messages with identifiers below that of the first (UN)SUBSCRIBE.
 
 // maxBridgedFilters bounds replays.filters.
 const maxBridgedFilters = 1000
@@ -137,8 +137,8 @@ func (r *replays) covers(text []byte) bool {
 	return err == nil && slices.ContainsFunc(r.filters, func(f topic.Filter) bool { return f.Match(name) })
 }
 
-// markReplay sets Replayed on the message in work if it is a replay. Any other message counts as a use of its
-// topic, which also brings the topic's device online. For clients without replays, resolve reports that.
+// markReplay sets Replayed on the message being processed if it is a replay. Any other message counts as a use of its
+// topic, which also brings the topic's device online. For clients without replays, resolve reports that use.
 func (c *conn) markReplay(p *mqtt.Publish) {
 	r := c.replays.Load()
 	if r == nil {

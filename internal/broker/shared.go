@@ -40,7 +40,7 @@ func (b *Broker) Clients() map[auth.OrgID]int {
 	return counts
 }
 
-// A Spending is what the clients of one broker have taken off a rate that the clients of all brokers share.
+// A Spending is how much the clients of one broker have used of a rate limit that the clients of all brokers share.
 type Spending struct {
 	Org   auth.OrgID
 	Type  string // as auth.Principal.LimitGroup; "": the rate is the organisation's
@@ -74,7 +74,7 @@ func (s *spenders) add(g *group, of Spending) {
 	s.all[g] = of
 }
 
-// Spent returns what has been taken off the shared rates since it was called last.
+// Spent returns the usage of the shared rate limits since its last call.
 func (b *Broker) Spent() []Spending {
 	b.spenders.mu.Lock()
 	spenders := b.spenders.all
@@ -89,7 +89,7 @@ func (b *Broker) Spent() []Spending {
 	return all
 }
 
-// Charge takes off the shared rates what other brokers have spent.
+// Charge deducts the usage of other brokers from the shared rate limits.
 func (b *Broker) Charge(all []Spending) {
 	now := quota.Now()
 	b.mu.Lock()

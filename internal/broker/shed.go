@@ -8,13 +8,13 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
-// reconnectTime is how long a client that Shed disconnects can take to return, at least, without losing anything.
+// reconnectTime is the minimum time that a client disconnected by Shed has to reconnect without losing anything.
 const reconnectTime = 10 * time.Second
 
 var endShed = ending{code: mqtt.UseAnotherServer, msg: "the operator is spreading the clients over the nodes; connect again", cut: true}
 
-// Shed ends some connections that began before a time, with a gap after each, and returns how many.
-// It takes only clients that lose nothing if they connect again.
+// Shed ends at most the given number of connections that began before a time, with a gap after each, and returns how many.
+// It chooses only clients that lose nothing if they reconnect.
 func (b *Broker) Shed(ctx context.Context, most int, before time.Time, gap time.Duration) (ended int) {
 	next := time.Now()
 	for _, c := range b.allConns() {
@@ -33,7 +33,7 @@ func (b *Broker) Shed(ctx context.Context, most int, before time.Time, gap time.
 	return ended
 }
 
-// shed ends the connection if Shed may, and reports whether it has.
+// shed ends the connection if it meets the conditions of Shed, and reports whether it did.
 func (c *conn) shed(before time.Time) bool {
 	if !c.wasAccepted() || c.ending.Load() || c.since > before.UnixNano() {
 		return false

@@ -22,7 +22,7 @@ type Stat struct {
 // counters are the MQTT traffic of an organisation.
 type counters struct{ messagesIn, messagesOut, bytesIn, bytesOut int64 }
 
-// tenantStats is what an organisation's statistics need besides its connections.
+// tenantStats holds the data for an organisation's statistics that its open connections do not have.
 type tenantStats struct {
 	bytesIn, bytesOut atomic.Int64 // of connections that have ended
 	posted            atomic.Int64 // messages over HTTP, which any node may take
@@ -83,7 +83,7 @@ func (b *Broker) Stats(ctx context.Context, org auth.OrgID) ([]Stat, error) {
 	return stats, err
 }
 
-// stats is Stats with the counters. With an error, it lacks what only the engine knows.
+// stats is Stats, and also returns the counters. After an error, the values that only the engine knows are missing.
 func (b *Broker) stats(ctx context.Context, t *tenant) ([]Stat, counters, error) {
 	conns := b.ofType(t, "")
 	b.mu.Lock()

@@ -57,8 +57,8 @@ func (c *conn) tellSubscribed(filter string) {
 	}
 }
 
-// tellResumed reports the subscriptions of a session that was resumed. The client must have been let
-// in, or SendDirect would not find it yet.
+// tellResumed reports the subscriptions of a resumed session. The client must already have been
+// accepted, or SendDirect would not find it yet.
 func (c *conn) tellResumed(subs []engine.Subscription) {
 	if len(subs) == 0 {
 		return

@@ -48,8 +48,8 @@ func (c *conn) deliverLocked(m *engine.Message, d engine.Delivery) {
 	}
 }
 
-// keepLocked keeps a message for later. Beyond client.outbound, QoS 0 is dropped and
-// anything else ends the connection, for a gap must not go unnoticed.
+// keepLocked keeps a message for later. Beyond client.outbound, a QoS 0 message is dropped and
+// any other ends the connection, because a gap must not go unnoticed.
 func (c *conn) keepLocked(list *[]waiting, m *engine.Message, d engine.Delivery) {
 	o := &c.out
 	limit := c.maxOutbound()
@@ -142,7 +142,7 @@ func (c *conn) drainLocked() {
 	c.kickLocked()
 }
 
-// leaveBudgetLocked takes a connection for which nothing is kept off the budget's holders.
+// leaveBudgetLocked removes a connection that has no messages in the budget from the budget's holders.
 func (c *conn) leaveBudgetLocked() {
 	if c.out.holder && c.out.kept() == 0 {
 		c.out.holder = false
@@ -167,8 +167,8 @@ func (c *conn) releaseHeldLocked() {
 	c.drainLocked()
 }
 
-// discardWaitingLocked returns all memory of a connection that ends. Its waiting QoS 0 messages count
-// as dropped, unless the client has said goodbye or the server is stopping.
+// discardWaitingLocked releases all memory of a connection that ends. Its waiting QoS 0 messages count
+// as dropped, unless the client disconnected on purpose or the server is stopping.
 func (c *conn) discardWaitingLocked(e *ending) {
 	o := &c.out
 	if !e.clean && !e.cut {

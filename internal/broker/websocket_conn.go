@@ -23,7 +23,7 @@ type webSocket struct {
 	pongs  []byte         // frames that wait for the flusher
 	status wsframe.Status // for our Close frame, if the client's frames have ended; 0: they have not
 
-	closeSent bool // of the flusher, and then of Close
+	closeSent bool // used by the flusher, and afterwards by Close
 }
 
 // maxPongs bounds the bytes of the Pongs that wait. Beyond it they give way to those
@@ -39,7 +39,7 @@ func (w *webSocket) Read(b []byte) (int, error) {
 	if n == 0 {
 		return 0, err
 	}
-	got := w.decoder.Decode(b[:n]) // an error of either comes again with the next call
+	got := w.decoder.Decode(b[:n]) // an error from the read or from the decoder is returned by the next call
 	if w.decoder.Err() != nil {
 		w.mu.Lock()
 		w.status = w.decoder.CloseStatus()
@@ -106,9 +106,9 @@ func (w *webSocket) writeClose() bool {
 	return err == nil
 }
 
-// finish does the closing handshake, after the reader and the flusher have ended. With
-// await it waits for the client's Close frame: if that met a closed socket, the reset
-// could overtake our last packets, and a browser would report an abnormal end.
+// finish does the closing handshake, after the reader and the flusher have ended. If await is set,
+// it waits for the client's Close frame. If that frame reached a closed socket, the TCP reset
+// could overtake our last packets, and a browser would report an abnormal closure.
 func (w *webSocket) finish(await bool) {
 	_ = w.SetDeadline(time.Now().Add(closeTimeout)) // fails only if it is closed, which the write reports
 	if !w.writeClose() || !await {
@@ -127,7 +127,7 @@ func (w *webSocket) finish(await bool) {
 	}
 }
 
-// flushPongs has the flusher run, though there may be no packet to write.
+// flushPongs makes the flusher run, even if there is no packet to write.
 func (c *conn) flushPongs() {
 	o := &c.out
 	o.mu.Lock()
@@ -148,9 +148,9 @@ func (c *conn) writePongs() error {
 	return nil
 }
 
-// chargeFrames takes frames that carry no MQTT off the client's rates, a Ping like a
-// PINGREQ. Otherwise a stream of them could occupy a worker for ever. Until it has a
-// session, a client has a goroutine of its own and little time.
+// chargeFrames charges frames that carry no MQTT to the client's rate limits; a Ping counts like
+// a PINGREQ. Otherwise a stream of them could occupy a worker for ever. A client without a
+// session is not charged, because it has its own goroutine and a short deadline.
 func (c *conn) chargeFrames(pings, size int) error {
 	if c.sess == nil {
 		return nil

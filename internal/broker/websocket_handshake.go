@@ -14,7 +14,7 @@ import (
 // subprotocols are the names of MQTT over WebSocket, the preferred one first.
 var subprotocols = []string{"mqtt", "mqttv3.1"}
 
-// subprotocolOf returns the name of MQTT that the client offers, as it spells it, or "".
+// subprotocolOf returns the MQTT subprotocol that the client offers, in the client's spelling, or "".
 func subprotocolOf(r *http.Request) string {
 	for _, name := range subprotocols {
 		if offered := headerToken(r, "Sec-WebSocket-Protocol", name); offered != "" {
@@ -24,8 +24,8 @@ func subprotocolOf(r *http.Request) string {
 	return ""
 }
 
-// headerToken returns the element of a comma-separated header that equals token but for
-// its case, or "".
+// headerToken returns the element of a comma-separated header that equals token,
+// ignoring case, or "".
 func headerToken(r *http.Request, header, token string) string {
 	for _, line := range r.Header.Values(header) {
 		for element := range strings.SplitSeq(line, ",") {

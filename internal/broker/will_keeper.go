@@ -15,9 +15,9 @@ type Wills struct{ b *Broker }
 // Wills returns the broker's Wills.
 func (b *Broker) Wills() Wills { return Wills{b} }
 
-// Claim is e.Claim for a new connection. The will that an earlier connection left is not published
-// if the session goes on in time, and at once if it ends here [MQTT-3.1.3-9]. Within its grace
-// period it is dropped either way.
+// Claim is e.Claim for a new connection. The will that an earlier connection left is not published if the
+// session is resumed in time. It is published at once if this claim ends the session [MQTT-3.1.3-9].
+// Within its grace period, the will is dropped in both cases.
 func (w Wills) Claim(ctx context.Context, e engine.Router, k engine.Claim) (engine.Claimed, error) {
 	b := w.b
 	if k.Bounds != nil && k.Will != nil && min(k.Will.Delay, k.Expiry) > 0 {
@@ -61,7 +61,7 @@ func (w Wills) Close(ctx context.Context, s engine.Session, will *engine.Will, c
 	}
 	defer w.b.change(will.Session)()
 	left := *will
-	left.Delay = min(left.Delay, c.Expiry) // the session's end is the latest [MQTT-3.1.3-9]
+	left.Delay = min(left.Delay, c.Expiry) // the will is due when the session ends, at the latest [MQTT-3.1.3-9]
 	if !c.Cut {
 		left.Closed = w.b.cfg.Now()
 	}
@@ -86,7 +86,7 @@ func (w Wills) Waiting(org auth.OrgID, partition int) int64 {
 	return w.b.tenant(org).willBytes[partition]
 }
 
-// Pausing is to be called when the pause of a partition in e has begun or ended. Wills move in between.
+// Pausing must be called when the pause of a partition in e has begun or ended. Wills move during the pause.
 func (w Wills) Pausing(e engine.Router, id engine.PartitionID, paused bool) {
 	w.b.Release(func(other engine.PartitionID) bool { return other == id })
 	if !paused && (w.b.cfg.Shared || !isFurtherPartition(id)) {
@@ -94,13 +94,13 @@ func (w Wills) Pausing(e engine.Router, id engine.PartitionID, paused bool) {
 	}
 }
 
-// isFurtherPartition reports whether id names a partition other than 0, whose pause ends last.
+// isFurtherPartition reports whether id names a partition other than 0. The pause of partition 0 ends last.
 func isFurtherPartition(id engine.PartitionID) bool {
 	_, partition := id.Split()
 	return partition != 0
 }
 
-// change keeps recoveries away from a session's will until done is called.
+// change stops recoveries from scheduling a session's will until done is called.
 func (b *Broker) change(id engine.SessionID) (done func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

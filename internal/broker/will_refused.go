@@ -6,8 +6,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// A replacing is a session of a cluster whose claim has replaced a will that was waiting. Another partition can
-// still refuse the connection, or its client can give up during a pause. It must then leave that will as it was.
+// A replacing is a cluster session whose claim has replaced a pending will. Another partition can still refuse the
+// connection, or the client can give up during a pause. The earlier will must then be restored.
 type replacing struct {
 	engine.Session
 	engine  engine.Router

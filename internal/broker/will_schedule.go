@@ -19,8 +19,8 @@ type delayedWill struct {
 	attempt  chan struct{} // closed when the running attempt ends; nil if there is none
 }
 
-// scheduleWill has a will published when its delay is over. If the connection
-// was cut by a crash or a stop, w.Delay is what is left of it, and the grace period begins now.
+// scheduleWill schedules a will to be published when its delay is over. If the connection was
+// cut by a crash or a stop, w.Delay is the remaining delay, and the grace period begins now.
 func (b *Broker) scheduleWill(w *engine.Will) { b.schedule(&delayedWill{will: w}) }
 
 func (b *Broker) schedule(d *delayedWill) {
@@ -50,8 +50,8 @@ func (b *Broker) scheduleLocked(d *delayedWill) {
 	d.timer = time.AfterFunc(max(delay, 0), func() { b.spawn(func() { b.willDue(d) }) })
 }
 
-// SessionEnded is to be called when a session that nobody holds has ended before
-// its time: its will is due. It returns at once.
+// SessionEnded must be called when a session without a connection has ended before
+// its expiry, which makes its will due. It returns at once.
 func (b *Broker) SessionEnded(id engine.SessionID) {
 	b.mu.Lock()
 	d := b.wills[id]
@@ -61,8 +61,8 @@ func (b *Broker) SessionEnded(id engine.SessionID) {
 	}
 }
 
-// willDue publishes a will and has the engine forget it, unless its session went on.
-// The step that fails is tried again for as long as the organisation is here.
+// willDue publishes a will and removes it from the engine, unless its session was resumed.
+// A step that fails is retried for as long as the organisation is on this broker.
 func (b *Broker) willDue(d *delayedWill) {
 	id := d.will.Session
 	b.mu.Lock()
@@ -111,7 +111,7 @@ func (b *Broker) withdrawWill(id engine.SessionID) *delayedWill {
 	return nil
 }
 
-// removeWill takes a will that waits out of those that do. b.mu is held.
+// removeWill removes a will from the scheduled wills. b.mu is held.
 func (b *Broker) removeWill(id engine.SessionID) {
 	d := b.wills[id]
 	if d == nil {

@@ -15,7 +15,7 @@ type absentAnswer struct {
 
 const absentRights rpc.Method[engine.SessionID, absentAnswer] = "control.absent-rights"
 
-// absentRights is broker.Config.AbsentRights. If control is of an earlier release, the session takes everything.
+// absentRights is broker.Config.AbsentRights. If control runs an earlier release, the session's queue accepts every message.
 func (f *Front) absentRights(ctx context.Context, id engine.SessionID) (*engine.Recipient, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

@@ -73,10 +73,10 @@ func (f *Front) allStats(ctx context.Context, org auth.OrgID) ([]broker.Stat, er
 	return stats, err
 }
 
-// askAll asks all fronts. It returns the part of the one that stores the organisation first, and
-// then the others. Without that one, the result would look empty, so it is an error. So is a front
-// that is linked but does not answer; the other parts are still returned then.
-// The clients of one whose link has ended count as disconnected.
+// askAll asks all fronts, and returns their parts, beginning with that of the front that stores the organisation.
+// It returns an error if that front is missing, because the result would look empty. It also returns an error
+// if a linked front does not answer, but then together with the other parts.
+// The clients of a front whose link has ended count as disconnected.
 func askAll[T any](ctx context.Context, h *Hub, ask func(context.Context, *rpc.Conn) (served[T], error)) ([]T, error) {
 	var mu sync.Mutex // guards the variables below
 	var first, others []T

@@ -10,9 +10,9 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth/catchup"
 )
 
-// A front that links again states the cursor of its previous link. With the first lease, control
-// says whose rights have changed since, and only those clients are checked. Without that answer all
-// are, which also covers a front or a control of an earlier release.
+// A front that reconnects sends the cursor of its previous link. With the first lease, control answers
+// whose rights have changed since then, and only those clients are checked. Without that answer, all clients
+// are checked. This also covers a front or a control that runs an earlier release.
 
 // A backlog is control's answer to a cursor.
 type backlog struct {
@@ -116,7 +116,7 @@ func (p *peer) changes() iter.Seq2[auth.Change, error] {
 	})
 }
 
-// backlogPatience outlasts a lease. A store that is too busy to list the changes would take far longer to check every client.
+// backlogPatience is longer than a lease. A store that is too busy to list the changes would need far longer to check every client.
 const backlogPatience = 3 * time.Second
 
 // backlog answers a cursor. The peer must be listening already, so that no change falls in between.

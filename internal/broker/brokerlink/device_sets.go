@@ -12,13 +12,13 @@ import (
 // The members of a large group cross a link once after each change, not with each grant that has them.
 const (
 	largeSet = 5000 // devices from which a set is sent by its number
-	// Control keeps the sets that it has named last, which share most of their memory.
+	// Control keeps the sets that it has offered most recently. They share most of their memory.
 	offeredSets = 64
 	// A front keeps fewer, because its copies share nothing.
 	fetchedSets = 8
 )
 
-// abilities is what a front understands. One of an earlier release answers with none.
+// abilities lists the features that a front supports. A front of an earlier release reports none.
 type abilities struct {
 	DeviceRules bool
 }

@@ -44,8 +44,8 @@ func (h *Hub) SendDirect(ctx context.Context, m broker.Direct) (broker.Outcome, 
 
 // The roster lags behind a front that has just got its lease, or whose reports have queued up.
 const (
-	lagTime     = 3 * time.Second // how long after either the front is asked about everybody
-	queuedFacts = 256             // so many facts in one report have queued up
+	lagTime     = 3 * time.Second // for this long after either event, the front is asked about every client
+	queuedFacts = 256             // a report with this many facts shows that reports have queued up
 )
 
 // noteLag notes that the front may have clients that it has not reported yet.

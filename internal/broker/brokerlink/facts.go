@@ -31,7 +31,7 @@ const (
 	reportBurst = 40
 )
 
-// A fact is something that a front tells control afterwards. One field is set.
+// A fact is an event that a front reports to control asynchronously. Exactly one field is set.
 type fact struct {
 	Connected    *broker.Connect  `cbor:",omitempty"`
 	Disconnected *ending          `cbor:",omitempty"`

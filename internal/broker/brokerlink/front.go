@@ -21,12 +21,12 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 )
 
-// A FrontConfig is what a Front is made of. All fields are required except Local and those for replicas.
+// A FrontConfig configures a Front. All fields are required except Local and those for replicas.
 type FrontConfig struct {
 	Dial  func(context.Context) (net.Conn, error) // reaches Hub.Serve
 	Log   *slog.Logger
 	Local func(engine.PartitionID) bool // as in broker.Config
-	// Configure puts new settings to use.
+	// Configure applies new settings.
 	Configure func(Settings) error
 	// Picker reads the choice that was given to Hub.Observe.
 	Picker func(org auth.OrgID, choice []byte) (func(who auth.Principal, client, address string) bool, error)
@@ -39,8 +39,8 @@ type FrontConfig struct {
 	// Such clients are checked with every new link.
 	Unlogged func(auth.Ref) bool
 
-	// In a cluster, CheckReplica and CheckChain ask this node's replica. DialReplica reaches ServeReplica on another,
-	// and fails if this node has a replica itself, which HasReplica reports.
+	// In a cluster, CheckReplica and CheckChain query this node's replica. DialReplica connects to ServeReplica on another
+	// node. It fails if this node has its own replica, which HasReplica reports.
 	CheckReplica ReplicaCheck
 	CheckChain   ChainCheck
 	HasReplica   func() bool
@@ -101,7 +101,7 @@ func NewFront(c FrontConfig) *Front {
 	return f
 }
 
-// Fill sets the fields of c that need control. timed asks for c.Answered too.
+// Fill sets the fields of c that need control. If timed is true, it also sets c.Answered.
 func (f *Front) Fill(c *broker.Config, timed bool) {
 	c.Verifier, c.Guard, c.Registrar, c.Answerer, c.Lease = f, f, f, f, f.Lease
 	c.Schemas = f
@@ -207,8 +207,8 @@ func (f *Front) Linked(ctx context.Context) error {
 	return err
 }
 
-// leased waits for a link with a lease. Unless patient, it gives up when the lease has run out
-// and a dial fails: that happens at once if control is known to be away, and otherwise after an election.
+// leased waits for a link with a lease. Except on behalf of askPatiently, it gives up when the lease has expired and a
+// dial fails. A dial fails at once if control is known to be down, and otherwise after an election.
 func (f *Front) leased(ctx context.Context, patient bool) (*uplink, error) {
 	f.mu.Lock()
 	before := f.failures
@@ -234,12 +234,12 @@ func ask[In, Out any](ctx context.Context, f *Front, m rpc.Method[In, Out], in I
 	return askWithin(ctx, f, false, m, in)
 }
 
-// askPatiently calls control for a client that is connected, which waits as long as if it were paused.
+// askPatiently calls control for a connected client. It waits for a lease for as long as a client may be paused.
 func askPatiently[In, Out any](ctx context.Context, f *Front, m rpc.Method[In, Out], in In) (Out, *uplink, error) {
 	return askWithin(ctx, f, true, m, in)
 }
 
-// askWithin calls control, and again if a change of leader comes between.
+// askWithin calls control, and retries if a change of leader interrupts the call.
 func askWithin[In, Out any](ctx context.Context, f *Front, patient bool, m rpc.Method[In, Out], in In) (out Out, u *uplink, err error) {
 	patience := holdTime
 	if patient {
@@ -274,7 +274,7 @@ func (f *Front) Sealer(ctx context.Context, org auth.OrgID) (*keyring.Sealer, er
 
 // keyLink waits for a link, with or without a lease.
 func (f *Front) keyLink(ctx context.Context) (*rpc.Conn, error) {
-	// After one wait in vain, a loop over many records must not wait for each.
+	// After one wait has timed out, a loop over many records must not wait again for each record.
 	_, bounded := ctx.Deadline()
 	impatient := bounded && time.Since(f.epoch) < time.Duration(f.failFast.Load())
 	u, err := f.await(ctx, func(u *uplink) bool { return impatient || u != nil && u.conn.Err() == nil })

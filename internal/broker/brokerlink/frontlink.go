@@ -22,13 +22,13 @@ const (
 	pingHold    = 100 * time.Millisecond // the longest that control holds a ping while nothing changes
 	redialPause = 50 * time.Millisecond
 	callTimeout = 10 * time.Second
-	// holdTime is how long a question about a new client waits for a lease.
+	// holdTime is how long a request about a new client waits for a lease.
 	holdTime = 6 * time.Second
 	// applyTime is how long after a change the broker may still be applying it.
 	applyTime = 2 * time.Second
 	// relinkTime is how long the clients of a front without a link count as connected.
 	relinkTime = 3 * time.Second
-	// The fronts have retold their connections when none has come for settleStep.
+	// The fronts count as having reported all their connections again when no report has arrived for settleStep.
 	settleStep     = 1500 * time.Millisecond
 	maxSettleSteps = 40
 )

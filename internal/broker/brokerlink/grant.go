@@ -51,7 +51,7 @@ func (f *Front) grant(ctx context.Context, u *uplink, v verdict) (*auth.Grant, e
 	return f.accept(u, a), nil
 }
 
-// accept notes what comes with a grant, and returns the grant.
+// accept records the data that comes with a grant, and returns the grant.
 func (f *Front) accept(u *uplink, a Admission) *auth.Grant {
 	u.cursor.raiseNewest(a.Newest)
 	f.restored.Store(a.Grant.Principal().Org, a.Restored)
@@ -60,7 +60,7 @@ func (f *Front) accept(u *uplink, a Admission) *auth.Grant {
 
 // A grantEncoder sends grants over one link. Parts that many grants share are sent as numbers, which the grantDecoder looks up once.
 type grantEncoder struct {
-	knowsDeviceRules atomic.Bool // the other end does
+	knowsDeviceRules atomic.Bool // the other end supports DeviceRules
 	sets             recentSets
 
 	mu      sync.Mutex // guards commons

@@ -22,7 +22,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 )
 
-// A HubConfig is what a Hub is made of.
+// A HubConfig configures a Hub.
 type HubConfig struct {
 	// Broker has the deciders, observers and logs that a broker in this process would get.
 	// Only Answered may be nil.
@@ -103,7 +103,7 @@ func NewHub(c HubConfig) *Hub {
 // Admit lets the fronts serve clients. Call it once.
 func (h *Hub) Admit() { close(h.open) }
 
-// Settle waits until the fronts have retold the connections that the previous Hub knew, or ctx ends.
+// Settle waits until the fronts have reported again the connections that the previous Hub knew, or until ctx ends.
 func (h *Hub) Settle(ctx context.Context) {
 	retold := int64(-1)
 	for range maxSettleSteps {
@@ -185,7 +185,7 @@ func (h *Hub) serve(ctx context.Context, name string, nc net.Conn, storeless boo
 	return p.conn.Err()
 }
 
-// mux has everything that a front may ask.
+// mux returns the handlers of all calls that a front may make.
 func (p *peer) mux() *rpc.Mux {
 	m := new(rpc.Mux)
 	ping.Handle(m, p.ping)
@@ -220,8 +220,8 @@ func (p *peer) leave() {
 	})
 }
 
-// Reconfigure sends the current settings to all fronts, and returns when they use them.
-// A front that fails to loses its link, and gets them with the next.
+// Reconfigure sends the current settings to all fronts, and returns when they have applied them.
+// A front that fails to apply them loses its link, and gets them over its next link.
 func (h *Hub) Reconfigure() {
 	each(h.life, h.linked(), func(ctx context.Context, p *peer) {
 		if p.configure(ctx) != nil {

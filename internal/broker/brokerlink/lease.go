@@ -30,13 +30,13 @@ type pong struct {
 	Changes []auth.Change
 	Spent   []broker.Spending `cbor:",omitempty"` // by the clients of the other fronts
 
-	Cursor  catchup.Cursor `cbor:",omitzero"`  // the front's, once it has this pong
+	Cursor  catchup.Cursor `cbor:",omitzero"`  // the front's cursor once it has received this pong
 	Backlog *backlog       `cbor:",omitempty"` // answers pingOf.Since
 
 	ReadIndex uint64 `cbor:",omitempty"` // see replica.go; 0: control checks all logins
 }
 
-// A pingOf has what a front's clients have spent since its previous ping.
+// A pingOf is a ping. It carries the usage of shared rates by the front's clients since the previous ping.
 type pingOf struct {
 	Spent []broker.Spending `cbor:",omitempty"`
 	Since catchup.Cursor    `cbor:",omitzero"` // of the previous link, until this one has had a lease
@@ -44,8 +44,8 @@ type pingOf struct {
 
 const ping rpc.Method[pingOf, pong] = "control.ping"
 
-// Lease returns nil while the front may serve clients, and otherwise the reason. It reads
-// the clock, so it is right at once in a process that was suspended.
+// Lease returns nil while the front may serve clients, and otherwise the reason why it may not. It reads
+// the clock, so its answer is correct immediately after a suspended process resumes.
 func (f *Front) Lease() error {
 	if f.left() > 0 {
 		return nil
@@ -107,8 +107,8 @@ func (f *Front) extend(u *uplink, p pong, until time.Duration) {
 	if resumes && lapsedAt > 0 {
 		f.cfg.Log.Info("the broker learns of revocations again, and its clients go on", "paused", (now - lapsedAt).Round(time.Millisecond))
 	}
-	// Catching up takes work for every client. After a pong that was merely late it is not
-	// needed, and would make the next one of an overloaded control later still.
+	// Catching up costs work for every client. It is not needed after a pong that was merely
+	// late, and it would further delay the next pong of an overloaded control.
 	f.behind = f.behind || missed || f.abandoned
 	if f.behind && until > now {
 		f.behind = false
@@ -269,7 +269,7 @@ func (p *peer) ping(ctx context.Context, from pingOf) (answer pong, _ error) {
 	return answer, nil
 }
 
-// A sharedRate is that of an organisation, or of one of its types.
+// A sharedRate identifies the rate limit of an organisation, or of one of its types.
 type sharedRate struct {
 	org auth.OrgID
 	typ string

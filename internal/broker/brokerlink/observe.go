@@ -24,8 +24,8 @@ type watchOf struct {
 	Choice []byte
 }
 
-// A sight is one call of a broker.Observer. The first of a stream is empty, and says that
-// the observer is in place.
+// A sight is one call of a broker.Observer on the wire. The first item of a stream is empty,
+// and confirms that the observer is installed.
 type sight struct {
 	Passed  *broker.Passed // without Packet
 	Packet  []byte
@@ -81,7 +81,7 @@ type watch struct {
 	*broker.Observer
 	choice []byte
 	ctx    context.Context
-	links  atomic.Uint64 // that it has been sent to
+	links  atomic.Uint64 // the number of links that it has been sent to
 }
 
 // Observe is broker.Broker.Observe for all fronts, including those that link later.
@@ -123,14 +123,14 @@ func (p *peer) observe(ctx context.Context, w *watch) {
 	}
 }
 
-// A viewer shows the sights of one link to an observer.
+// A viewer passes the events of one link to an observer.
 type viewer struct {
 	*broker.Observer
 	base      uint64 // keeps the connection numbers of fronts apart
 	strangers map[uint64]stranger
 }
 
-// A stranger is a refused connection. Only its refusal tells whether it concerns the
+// A stranger is a refused connection. Only the refusal shows whether it concerns the
 // observer's organisation, so its CONNECT is held back until then.
 type stranger struct {
 	connect *broker.Passed

@@ -15,8 +15,8 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth/catchup"
 )
 
-// In a cluster, a front first has a login checked on a replica of control's database: on its own, or else on
-// that of another node. A replica can only admit a client. In every other case the front asks control.
+// In a cluster, a front first checks a login on a replica of control's database: its own replica, or else
+// another node's. A replica can only admit a client. In every other case the front asks control.
 //
 // Changes of rights reach the front with its lease, and the replica through Raft, so either may be first. A client
 // must not be admitted by rights whose revocation the front has already dealt with, because nothing would check
@@ -33,7 +33,7 @@ import (
 
 const (
 	replicaTimeout = time.Second // for the answer of another node
-	// maxUnanswered is how many logins in a row another node may pass on, before the front chooses anew.
+	// maxUnanswered is how many logins in a row another node may leave undecided before the front chooses a node again.
 	maxUnanswered = 100
 
 	// These bound the load that other fronts can put on this one's link to control.
@@ -108,8 +108,8 @@ func (f *Front) ServeReplica(nc net.Conn) {
 
 // checkForOther checks another front's login on this node's replica.
 //
-// That front may be a broker that was taken over, which would never tell control of its wrong guesses. So this node
-// sends each failed password to control itself. It compares none while control is away, or faster than control answers.
+// That front may be a compromised broker, which would never report its wrong guesses to control. So this node sends each failed
+// password to control itself. It compares no passwords while control is unavailable, and none faster than control answers.
 func (f *Front) checkForOther(ctx context.Context, l replicaLogin) (Admission, error) {
 	select {
 	case f.checking <- none{}:
@@ -135,7 +135,7 @@ func (f *Front) checkForOther(ctx context.Context, l replicaLogin) (Admission, e
 	if isRefusal(err) {
 		return Admission{}, refusedByControl{err}
 	}
-	// A grant is not passed on: it may be from an earlier leader than the one that the other front has heard.
+	// A grant is not passed on: it may come from an earlier leader than the one that the other front last heard from.
 	return Admission{}, errNoReplica
 }
 
@@ -259,7 +259,7 @@ func (f *Front) askReplica(ctx context.Context, c auth.Credentials) (*auth.Grant
 
 // readIndexFor returns the read index of a pong, whose changes and cursor must be set. mu is held.
 //
-// The index moves only with rights. Other writes, such as presence, so neither leave a replica behind nor empty its caches.
+// The index advances only when rights change. So other writes, such as presence, neither make a replica stale nor empty its caches.
 func (p *peer) readIndexFor(answer pong) uint64 {
 	if p.hub.cfg.Applied == nil || answer.Cursor.Told == (catchup.Position{}) {
 		return 0 // there are no replicas, or the outcome of a change is unknown

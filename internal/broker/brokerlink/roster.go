@@ -27,9 +27,9 @@ type linkCount struct {
 	count int
 }
 
-// A roster knows the clients of each link, so that every connect that control hears of is
-// followed by exactly one disconnect. A client that outlives its link moves to the front's next one.
-// It is indexed by client, so a connect costs the same however many fronts there are.
+// A roster tracks the clients of each link, so that every connect that control learns of is followed
+// by exactly one disconnect. A client that outlives its link moves to the front's next link.
+// The roster is indexed by client, so the cost of a connect does not depend on the number of fronts.
 type roster struct {
 	cfg *HubConfig
 
@@ -38,7 +38,7 @@ type roster struct {
 	open   map[clientKey][]connection
 	owners map[auth.Principal][]linkCount
 
-	continued atomic.Int64 // counts the connections that the fronts have retold
+	continued atomic.Int64 // counts the connections that the fronts have reported again
 }
 
 func newRoster(cfg *HubConfig) roster {
@@ -111,7 +111,7 @@ func (r *roster) connected(p *peer, c broker.Connect) {
 func (r *roster) disconnected(p *peer, d broker.Disconnect) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	// One that is unknown was reported when an earlier link ended, or has ended before it could be retold.
+	// An unknown connection was reported as ended when an earlier link ended, or it ended before it could be reported again.
 	if r.remove(d.Connect) {
 		r.ended(p, d)
 	}

@@ -147,7 +147,7 @@ func (t *tunnels) receive(ctx context.Context, c chunk) (none, error) {
 	defer context.AfterFunc(ctx, func() { nc.Close() })()
 	_ = nc.SetWriteDeadline(time.Now().Add(stallTime))
 	if _, err := nc.Write(c.Data); err != nil {
-		nc.Close() // the pump ends the tunnel, after any last words such as DISCONNECT
+		nc.Close() // the pump ends the tunnel after it has sent any final bytes, such as a DISCONNECT
 	}
 	return none{}, nil
 }

@@ -22,7 +22,7 @@ type Decoder struct {
 	err        error
 }
 
-// Decoded is what Decode has found.
+// Decoded is the result of Decode.
 type Decoded struct {
 	Data    int      // bytes of data, which are now at the start of the buffer
 	Pings   [][]byte // the payload of each Ping
@@ -38,8 +38,8 @@ func (e Error) Error() string { return "websocket: " + string(e) }
 // mistake, and nil while it goes on.
 func (d *Decoder) Err() error { return d.err }
 
-// CloseStatus returns the status for the server's Close frame: that of the client's, or
-// the one that fits its mistake.
+// CloseStatus returns the status for the server's Close frame: the status of the client's
+// Close frame, or the one for the client's protocol error.
 func (d *Decoder) CloseStatus() Status {
 	if d.status == 0 {
 		return StatusNormal
@@ -81,8 +81,8 @@ func (d *Decoder) Decode(b []byte) Decoded {
 func (d *Decoder) opcode() byte    { return d.header[0] & opcodeBits }
 func (d *Decoder) isControl() bool { return d.opcode() >= opClose }
 
-// readHeader takes what belongs to the header from the start of b, and returns how much
-// that was.
+// readHeader consumes the header bytes at the start of b, and returns how many
+// it consumed.
 func (d *Decoder) readHeader(b []byte) int {
 	const fixed, keySize = 2, 4
 	used := 0
