@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// A node is known by its key, and its address only says where to look for it. A node that has
-// moved names its address when it calls the others, so they reach it again without a majority.
+// A node is identified by its key; its address only says where to reach it. A node that has moved
+// sends its address when it calls the others, so they can reach it again without a majority.
 // The leader of the control group then checks the address, and records it in the roster.
 
 // Address returns where the other nodes reach this one.

@@ -142,7 +142,7 @@ func (l *Leader) serveAdmin(_ context.Context, from uint64, nc net.Conn) {
 // errNoChange ends an edit that has nothing to do.
 var errNoChange = errors.New("no change")
 
-// edit replicates what change does to a copy of the roster.
+// edit applies change to a copy of the roster, and replicates the result.
 func (l *Leader) edit(change func(*roster) error) error {
 	l.c.editing.Lock()
 	defer l.c.editing.Unlock()
@@ -198,7 +198,7 @@ func (a admin) remove(ctx context.Context, name string) (id uint64, err error) {
 	return id, err
 }
 
-// balance moves the leaders of all groups but control home, one at a time.
+// balance moves the leadership of every group except control to its home node, one group at a time.
 func (a admin) balance(ctx context.Context, _ none) (moved int, err error) {
 	if err := a.Audit(ctx, a.from, "cluster.balance", "cluster"); err != nil {
 		return 0, err
@@ -238,7 +238,7 @@ func (c *Cluster) askToMove(ctx context.Context, n int, to uint64) {
 	_, _ = moveGroup.Call(ctx, link, [2]uint64{uint64(n), to})
 }
 
-// tendRoster removes the nodes that have left every group, and follows the nodes' names, zones and addresses.
+// tendRoster removes the nodes that have left every group, and keeps the nodes' names, zones and addresses up to date.
 func (l *Leader) tendRoster(ctx context.Context) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
@@ -267,12 +267,12 @@ func (l *Leader) tendRoster(ctx context.Context) {
 	}
 }
 
-// describesWrongly reports whether a node says something else about itself than the roster does.
+// describesWrongly reports whether a node's description of itself differs from the roster.
 func (r *roster) describesWrongly(m member, s *sighting) bool {
 	return !slices.Equal(s.Names, m.Names) || s.Zone != m.Zone || r.hasRegions() && s.ClientAddress != m.ClientAddress
 }
 
-// hasLeft reports whether every group has a leader that does without a node.
+// hasLeft reports whether a node has left every group, according to the roster's placement or, without one, to each group's leader.
 func hasLeft(id uint64, r *roster, seen []*sighting) bool {
 	if r.placed() {
 		return len(r.groupsOn(id)) == 0

@@ -11,9 +11,9 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 )
 
-// Nobody dials a broker. It keeps a link to each storing node, and that link is their contact in both directions.
+// No node dials a broker. A broker keeps a link to each storing node, and that link serves as their contact in both directions.
 const (
-	// swapReports takes the broker's report. The answer waits for news, or for brokerReportEvery.
+	// swapReports sends the broker's report. The answer is delayed until something changes, or for brokerReportEvery.
 	swapReports rpc.Method[report, report] = "swap-reports"
 	leaveRoster rpc.Method[none, none]     = "leave"
 
@@ -64,7 +64,7 @@ func (c *Cluster) serveBroker(membership context.Context, from uint64, nc net.Co
 	}
 	contact, lose := context.WithCancel(membership)
 	defer lose()
-	var turn sync.Mutex // guards offers and roster, which close with the first news since the last answer
+	var turn sync.Mutex // guards offers and roster, which are closed by the first change since the last answer
 	offers, roster := noContact.Done(), noContact.Done()
 	m := rpc.Mux{MaxBody: maxHello}
 	swapReports.Handle(&m, func(ctx context.Context, theirs report) (report, error) {

@@ -17,7 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 )
 
-// Brokers have calls of their own, so that a node below versionPlacement cannot take one for a storing node.
+// Brokers have their own calls, so that a node below versionPlacement cannot mistake a broker for a storing node.
 const (
 	addBrokerInvite rpc.Method[[]byte, none]        = "invite-broker"          // takes the hash of its secret
 	admitInvited    rpc.Method[application, []byte] = "admit-invited-broker"   // returns the roster

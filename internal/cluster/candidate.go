@@ -18,7 +18,7 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 )
 
-// The pause between two surveys of the seeds grows from the first to the second.
+// The pause between two surveys of the seeds grows from the first of these values to the second.
 const (
 	minSurveyPause = 100 * time.Millisecond
 	maxSurveyPause = time.Second
@@ -42,8 +42,8 @@ type Candidate struct {
 	calls   *memberCalls
 }
 
-// Await answers the other seeds on ln, which it closes, until it is clear what becomes of this
-// node. Either it has then joined a cluster in Dir, or the caller must found one with address.
+// Await answers the other seeds on ln until this node's role is decided, and then closes ln.
+// Either the node has joined a cluster in Dir, or the caller must found one with address.
 func (c *Candidate) Await(ctx context.Context, ln net.Listener) (found bool, address string, err error) {
 	c.process, c.calls = rand.Text(), newMemberCalls()
 	ctx, cancel := context.WithCancel(ctx)
@@ -190,8 +190,8 @@ func (c *Candidate) checkOneInstallation(holders []seedAnswer) error {
 	return nil
 }
 
-// checkFounder returns nil if this node must found the cluster. All seeds must answer with
-// the same list, and only the first one on it founds. So two nodes never do.
+// checkFounder returns nil if this node must found the cluster. All seeds must answer with the
+// same list, and only the first seed on it founds a cluster. So two nodes never both do.
 func (c *Candidate) checkFounder(answers []seedAnswer) error {
 	if err := failures(answers); err != nil {
 		return joinReasons(errors.New("no seed that answers has a cluster, and a new one is founded only when all seeds say that they are empty"), err)

@@ -101,7 +101,7 @@ func (c *Client) Status(ctx context.Context) (health.Cluster, error) {
 	return getStatus.Call(ctx, c.link, none{})
 }
 
-// Invite returns what one new node needs for Join within an hour.
+// Invite returns the address and the code with which one new node can call Join within an hour.
 func (c *Client) Invite(ctx context.Context) (address string, code secret.String, err error) {
 	return c.invite(ctx, addInvite, "")
 }

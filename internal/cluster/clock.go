@@ -22,7 +22,7 @@ func (c *Cluster) Now() time.Time {
 	return time.Now()
 }
 
-// setClock sets Now, and reports false if too few nodes have told their time.
+// setClock sets Now, and reports false if too few nodes have reported their time.
 func (c *Cluster) setClock() bool { return c.setClockBy(c.view(c.roster.get())) }
 
 func (c *Cluster) setClockBy(v view) bool {
@@ -33,11 +33,11 @@ func (c *Cluster) setClockBy(v view) bool {
 	return true
 }
 
-// majorityClock returns the median clock. Of two, it trusts the one that continues the
-// time agreed so far, and otherwise the earlier one: a clock that is ahead does more harm.
+// majorityClock returns the median clock. If there are two medians, it picks the one closer to the
+// time agreed so far, and otherwise the earlier one, because a clock that is ahead does more harm.
 func majorityClock(seen []*sighting) reading {
 	var all []reading
-	var agreed time.Time // by the first member that knows, so that all decide alike
+	var agreed time.Time // according to the first member that knows it, so that all nodes decide alike
 	for _, s := range seen {
 		if s.err != nil {
 			continue

@@ -29,7 +29,7 @@ const (
 	MaxGroups     = 32
 )
 
-// Config is what a Cluster is made of. A broker needs only Dir, Version, Log and Clients. A storing
+// Config configures a Cluster. A broker needs only Dir, Version, Log and Clients. A storing
 // node also needs Names, Secret, StoreOptions and Lead.
 type Config struct {
 	Dir     string // made by Found or Join
@@ -40,13 +40,13 @@ type Config struct {
 	Address string
 	// Seeds let nodes join without an invitation.
 	Seeds *Seeds
-	// BrokerSeeds let brokers do so. They must have another secret.
+	// BrokerSeeds let brokers join without an invitation. Their secret must differ from that of Seeds.
 	BrokerSeeds *Seeds
 	// BrokerServices are the services of leaders that brokers may dial.
 	BrokerServices []string
 	// Zone names the machines that may fail together with this one.
 	Zone string
-	// Secret returns what is given to a node that joins. It is called once that node is a member.
+	// Secret returns the secret that is given to a node that joins. It is called once that node is a member.
 	Secret func() ([]byte, error)
 	// NodeCalls adds calls that every node answers for the others; see Nodes.
 	NodeCalls func(*rpc.Mux)
@@ -72,8 +72,8 @@ type Config struct {
 	Partitions func(context.Context) []health.Partition
 	// ClientAddress returns where a standby sends clients while this node's region is the primary. It may be nil.
 	ClientAddress func() string
-	// CheckTakeover may refuse that this node's region takes over. If the state is in a database outside
-	// the cluster, it returns up to when that is complete. It may be nil.
+	// CheckTakeover may refuse a takeover by this node's region. If the state is in a database outside
+	// the cluster, it returns the time up to which that state is complete. It may be nil.
 	CheckTakeover func(ctx context.Context, planned bool) (state time.Time, err error)
 }
 
@@ -89,7 +89,7 @@ type Cluster struct {
 	commands atomic.Int64                   // open links for changes of the cluster
 	cpu      atomic.Int64                   // as in health.Node
 	clock    atomic.Pointer[reading]
-	cutOff   atomic.Bool // missesControl has lasted
+	cutOff   atomic.Bool // missesControl has been true for some time
 	stopping atomic.Bool // see Retire
 	left     atomic.Bool // this broker has asked to be forgotten
 	controls atomic.Bool // Config.Lead runs for the control group

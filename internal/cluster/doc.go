@@ -6,6 +6,6 @@
 // members, connects them with mutual TLS, decides who leads what, and routes streams
 // to a group's leader. What a leader does is up to Config.Lead.
 //
-// The packages below it hold all that passes between KeepMQ's own processes: Raft, calls,
+// The packages below it implement all communication between KeepMQ's own processes: Raft, calls,
 // streams, and the message store as other processes see it.
 package cluster

@@ -31,7 +31,7 @@ const (
 	drillHeadroom = 256 << 20
 )
 
-// A DrillReport is what a drill has found in the standby's data.
+// A DrillReport is the result of a drill on the standby's data.
 type DrillReport struct {
 	Region   string `json:"region"`
 	Node     uint64 `json:"node"` // whose master key and configuration were used
@@ -159,7 +159,7 @@ func (c *Cluster) copyReplica(ctx context.Context, n int, node uint64, dir strin
 	return local.Checkpoint(dir)
 }
 
-// replicaToCopy returns this node's replica of group n, if there is room for a checkpoint. That
+// replicaToCopy returns this node's replica of group n, if there is room for a checkpoint. A checkpoint
 // consists of hard links, except for SQLite's database.
 func (c *Cluster) replicaToCopy(n int) (*localReplica, error) {
 	if n < 0 || n >= len(c.replicas) {

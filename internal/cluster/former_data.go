@@ -20,7 +20,7 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 )
 
-// These take an epoch, and record what a command does with its FormerData.
+// These calls take an epoch, and audit a command that uses the FormerData of that epoch.
 const (
 	auditFormerExport  rpc.Method[uint64, none] = "audit-former-export"
 	auditFormerDiscard rpc.Method[uint64, none] = "audit-former-discard"
@@ -76,7 +76,7 @@ func StoppedAsFormer(dir string, gap time.Time) (FormerData, error) {
 	return readFormer(dir, dir, file.get(), Promotion{Control: gap, Messages: gap, History: gap})
 }
 
-// readFormer describes the groups in a folder of the node in dir. p counts unless the folder names its promotion.
+// readFormer describes the groups in a folder of the node in dir. It uses p unless the folder records its own promotion.
 func readFormer(dir, folder string, r *roster, p Promotion) (FormerData, error) {
 	f := FormerData{Promotion: p, Folder: folder, Groups: []int{}, Lacks: []int{},
 		Store: r.Store, kinds: r.kinds(), stage: replica.Stage(filepath.Join(dir, stageName))}
@@ -135,7 +135,7 @@ func (c *Client) AuditExport(ctx context.Context, epoch uint64) error {
 	return err
 }
 
-// AuditDiscard records that it is about to be discarded.
+// AuditDiscard records that the node's FormerData of an epoch is about to be discarded.
 func (c *Client) AuditDiscard(ctx context.Context, epoch uint64) error {
 	_, err := auditFormerDiscard.Call(ctx, c.link, epoch)
 	return err

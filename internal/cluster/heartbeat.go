@@ -27,10 +27,10 @@ type heartbeat struct {
 	Context      []byte
 }
 
-// A heartbeatRoute chooses the way of one group's heartbeats to one peer.
+// A heartbeatRoute chooses the connection for one group's heartbeats to one peer.
 type heartbeatRoute struct {
 	appended  atomic.Uint64 // the last index in the latest MsgApp for the peer
-	coalesced atomic.Bool   // the peer's latest heartbeat was
+	coalesced atomic.Bool   // the peer's latest heartbeat was coalesced
 }
 
 // coalesces sees every message for the peer, and reports whether it may be coalesced.

@@ -23,7 +23,7 @@ import (
 const (
 	joinTimeout = 4 * leaderWait
 	inviteLife  = time.Hour
-	maxInvites  = 16 // the oldest gives way
+	maxInvites  = 16 // beyond this, the oldest is dropped
 	tokenSize   = 18
 )
 
@@ -186,7 +186,7 @@ func (a admin) admit(ctx context.Context, app application) ([]byte, error) {
 	return a.c.roster.Encoded(), err
 }
 
-// admittedBefore reports whether the applicant's key is known. That is fine if it only missed
+// admittedBefore reports whether the applicant's key is known. That is fine if the applicant only missed
 // the first answer. Once it has voted, it must not start again without its log.
 func (a admin) admittedBefore(r *roster, app application) (known bool, err error) {
 	if r.wasRemoved(app.Key) {

@@ -26,12 +26,12 @@ type Leader struct {
 	Group     int
 	Kind      Kind
 	Partition int // its number among the groups of its kind, from 0
-	// Loaded counts the records that it reads before Offer. Clients wait as long as it grows.
+	// Loaded counts the records that the leader reads before Offer. Clients keep waiting for as long as it grows.
 	Loaded *atomic.Uint64
 	// Audit records a change of the cluster. The leader of the control group must
 	// set it before it calls Offer.
 	Audit func(ctx context.Context, from uint64, action, target string) error
-	// RolledBack, which it must set too, records that the cluster goes on from an earlier state.
+	// RolledBack records that the cluster continues from an earlier state. The leader of the control group must set it too.
 	RolledBack func(context.Context) error
 	// Differs, which that leader may set too, tells the operator that replicas differ.
 	Differs func(ctx context.Context, group int)
@@ -103,7 +103,7 @@ func (c *Cluster) leader(group int) *Leader {
 	return c.leading[group]
 }
 
-// handler returns a service of a group that this node leads, or nil. It lasts only
+// handler returns a service of a group that this node leads, or nil. The service runs only
 // while the calling node answers, so that the links of a dead node end.
 func (c *Cluster) handler(group int, service string, from uint64) Handler {
 	l, contact := c.leader(group), c.life

@@ -13,17 +13,17 @@ import (
 
 const (
 	tendEvery = 100 * time.Millisecond
-	// controlFirst is how long the other groups stay for control to stop, which saves messages in them.
+	// controlFirst is how long the other groups stay on this node while control stops, because control saves messages in them.
 	controlFirst = 3 * time.Second
-	// answerFirst is how long control stays for a command to get its answer. That command may be why it has to go.
+	// answerFirst is how long control stays on this node so that a command gets its answer. That command may be the reason for the move.
 	answerFirst = time.Second
 	// settle is how long a group must be without clients, in a healthy cluster, before it moves home.
 	settle = 10 * time.Second
 )
 
 // tend keeps the groups that this node leads in line with the roster, and hands over
-// those that belong elsewhere. A move pauses a group's clients, so a fit node
-// keeps a group in use until the operator asks for Balance.
+// those that belong elsewhere. A move pauses a group's clients, so a fit node keeps
+// a group that has clients until the operator asks for Balance.
 func (c *Cluster) tend(ctx context.Context) {
 	idle := make([]time.Duration, len(c.replicas))
 	var yielding time.Duration // for how long control has been due to leave this node
@@ -75,8 +75,8 @@ func (c *Cluster) tend(ctx context.Context) {
 	}
 }
 
-// reconcile moves the members of a group that this node leads towards the roster. It adds a node only once
-// that runs the assigned replica: an earlier one there would confirm entries that its successor lacks.
+// reconcile moves the members of a group that this node leads towards the roster. It adds a node only once the node
+// runs the assigned replica, because an earlier replica there would confirm entries that its successor lacks.
 func (c *Cluster) reconcile(v view, n int, local *localReplica) {
 	s := c.localStatus(n)
 	ready := slices.Concat(s.Voters, s.Learners)
@@ -123,8 +123,8 @@ func settled(s health.Cluster) bool {
 	return len(s.Problems) == 0
 }
 
-// home returns the node that should lead a group, or 0 if none is fit. The groups choose in
-// order, each the node that leads fewest of its kind so far.
+// home returns the node that should lead a group, or 0 if none is fit. The groups are assigned
+// in order, each to the node that so far leads the fewest groups of the same kind.
 func home(s health.Cluster, group int) (best uint64) {
 	leads := map[uint64]int{}
 	for _, g := range s.Groups[:group+1] {
@@ -197,8 +197,8 @@ func (c *Cluster) Retire(ctx context.Context) bool {
 	}
 }
 
-// relieveOutdated takes over the message groups that a node of versionRelay leads. That cannot
-// hold the sessions of this node's clients, while this node can serve the clients that it relays.
+// relieveOutdated takes over the message groups that a node of versionRelay leads. Such a node cannot hold
+// the sessions of this node's clients, whereas this node can serve the clients that such a node relays.
 func (c *Cluster) relieveOutdated(ctx context.Context) {
 	for !c.roster.get().placed() && sleep.For(ctx, tendEvery) {
 		var moves sync.WaitGroup

@@ -16,7 +16,7 @@ const (
 	rateWindow = 30 * time.Minute
 )
 
-// A replicaLoad is what a replica costs its node.
+// A replicaLoad is the load that a replica puts on its node.
 type replicaLoad struct {
 	Bytes     int64
 	WriteRate float64 // bytes a second

@@ -15,8 +15,8 @@ import (
 // away, also if its packets were dropped until now: TCP repeats a SYN after one second.
 const callWindow = 1500 * time.Millisecond
 
-// memberCalls notices that the nodes of a cluster call this address, which means that one of
-// their members was here. The callers are not authenticated, so this may only prevent a founding.
+// memberCalls detects that the nodes of a cluster call this address, which means that one of their members was
+// here. The callers are not authenticated, so the result may only be used to prevent the founding of a cluster.
 type memberCalls struct {
 	began time.Time
 

@@ -32,7 +32,7 @@ type peer struct {
 	suggested  atomic.Pointer[string]
 }
 
-// A sighting is the latest news of a node.
+// A sighting is the latest known state of a node: its report, or the reason why there is none.
 type sighting struct {
 	report
 	contact   context.Context // ends when the node stops answering
@@ -40,7 +40,7 @@ type sighting struct {
 	timelines timelines // as of the last comparison
 	asked     time.Time // when a storing node was asked for the report, which may have arrived much later
 	err       error     // why there is no report
-	lost      time.Time // since when there is none
+	lost      time.Time // since when there has been no report
 }
 
 var noContact = func() context.Context {
@@ -163,7 +163,7 @@ func (c *Cluster) poll(p *peer, link *rpc.Conn) error {
 			theirs, err = c.fetchTimelines(contact, p.id, link)
 			compared = versions
 		}
-		// A node that has gone back needs the newer roster to know its part, and so the remedy.
+		// A node that has gone back in time needs the newer roster to know its role, and thus the remedy.
 		if r.Roster != nil && (err == nil || errors.Is(err, errSelfRolledBack)) {
 			_ = c.roster.Adopt(r.Roster) // the next report brings it again
 		}
@@ -175,7 +175,7 @@ func (c *Cluster) poll(p *peer, link *rpc.Conn) error {
 			c.cfg.Log.Info("in contact with a node", "node", p.id)
 		}
 		c.noteLeaders()
-		if !c.isBroker { // its answers wait for news
+		if !c.isBroker { // the answers to a broker already wait for a change
 			sleep.For(contact, sleep.Aligned(reportEvery))
 		}
 	}

@@ -110,7 +110,7 @@ func (l *Leader) editVersion(version uint64, change func(*roster) error) error {
 	})
 }
 
-// beginPlacement ends an upgrade. Once all nodes can follow a placement, it records where the groups are, and adds those of history.
+// beginPlacement ends an upgrade. Once all nodes support placement, it records where the groups are, and adds the history groups.
 func (l *Leader) beginPlacement(ctx context.Context, v view) error {
 	for _, m := range v.Members {
 		if s := v.seen[m.ID]; s.negotiated() < versionPlacement || s.Stopping || m.Leaving {
@@ -141,7 +141,7 @@ func (l *Leader) beginPlacement(ctx context.Context, v view) error {
 	})
 }
 
-// finishJoins marks the new nodes as ready that have all the replicas that they get for now.
+// finishJoins marks a new node as ready once it has all the replicas that it gets for now.
 func (l *Leader) finishJoins(v view, region string, plan placement.Plan) error {
 	for i, m := range v.Members {
 		waits := func(g placement.Group) bool {
@@ -194,7 +194,7 @@ func (v view) planGroup(n int, region string) placement.Group {
 		return g
 	}
 	g.Led, g.Term, g.Voters = true, led.Term, led.Voters
-	// A replica is deleted only when the others know that it has gone. Otherwise they could wait for its vote.
+	// A replica is deleted only when the others know that it has left. Otherwise they could wait for its vote.
 	counted := slices.Concat(led.Voters, led.Learners)
 	for assigned, r := range v.reports(n) {
 		votes := slices.Contains(led.Voters, assigned.Node) && slices.Contains(r.Voters, assigned.Node)
@@ -219,7 +219,7 @@ func (v view) planGroup(n int, region string) placement.Group {
 func (v view) standbyCopies(n int, led groupReport) (copied, healthy []uint64) {
 	for _, id := range led.Learners {
 		if s := v.seen[id]; s != nil && s.err != nil {
-			copied = append(copied, id) // for all that is known
+			copied = append(copied, id) // assumed, since nothing else is known
 		}
 	}
 	for assigned, g := range v.reports(n) {

@@ -111,7 +111,7 @@ func (c *Cluster) serve(nc conn) {
 	}
 }
 
-// route decides whether the holder of key may use a service, and returns what serves it.
+// route decides whether the holder of key may use a service, and returns the service's handler.
 func (c *Cluster) route(h hello, key ed25519.PublicKey) (func(net.Conn), error) {
 	r := c.roster.get()
 	from := r.identify(key).ID
@@ -235,7 +235,7 @@ func dial(ctx context.Context, self *identity, to member, h hello) (net.Conn, er
 	return nc, nil
 }
 
-// A conn closes at once. TLS would first say goodbye, which blocks if the peer is frozen.
+// A conn closes at once. TLS would first send close_notify, which blocks if the peer is frozen.
 type conn struct{ *tls.Conn }
 
 func (c conn) Close() error { return c.NetConn().Close() }

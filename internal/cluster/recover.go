@@ -98,8 +98,8 @@ func (c *Client) RecoverWithout(ctx context.Context, lost []string) ([]int, erro
 	return recoverWithout.Call(ctx, c.link, lost)
 }
 
-// recoverWithout leaves the work to control's leader if there can be one. Otherwise nobody else
-// can change the roster, and this node does. The others fetch it with their next reports.
+// recoverWithout leaves the work to control's leader if one can be elected. Otherwise no other node can
+// change the roster, so this node does. The others fetch the new roster with their next reports.
 func (c *Cluster) recoverWithout(ctx context.Context, lost []string) ([]int, error) {
 	if c.isBroker || c.minority() == nil {
 		return toControl(c, recoverWithout)(ctx, lost)

@@ -18,7 +18,7 @@ const (
 
 	// checkAfter is how long a node may be frozen or in a minority before it needs another epochCheck.
 	checkAfter = 15 * time.Second
-	// freshNews is the age up to which a report counts for that check.
+	// freshNews is the maximum age of a report that counts for an epochCheck.
 	freshNews = 2 * time.Second
 	// warnAfter is how long a node waits for that check before it logs why it does not serve.
 	warnAfter = 3 * time.Second
@@ -84,8 +84,8 @@ func (c *Cluster) warnOfWait() {
 	}
 }
 
-// rememberRemoval returns the error for a node that another one says was removed. A removed primary region
-// is still a majority by its own roster, so it notes the removal on disk. Otherwise Resume could let it serve again.
+// rememberRemoval returns the error for this node when another node says that it was removed. A removed primary region is still a
+// majority by its own roster, so the node records the removal on disk. Otherwise Resume could let it serve again.
 func (c *Cluster) rememberRemoval() error {
 	r := c.roster.get()
 	if c.isBroker || r.standby() == "" || r.isStandby(c.id) {

@@ -17,7 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/invariant"
 )
 
-// Epochs keep the two histories apart that a promotion can create.
+// Epochs separate the two histories that a promotion can create.
 //
 // Raft allows one history, because every commit needs a majority of the voters. A standby has no votes, so a promotion
 // steps outside Raft: each group goes on from one replica, as a majority of one. The old primary is still a majority by
@@ -35,10 +35,10 @@ import (
 //  5. Before a new epoch is stored anywhere, at least half of the promoting region have promised not to confirm the
 //     old one; see promises. The others promise on disk. The promoting node need not, since a crash ends its attempt.
 //
-// The two halves in 4 and 5 share a node. So a primary that was stopped during a promotion does not serve in the old
+// The two sets of nodes in 4 and 5 overlap. So a primary that was stopped during a promotion does not serve in the old
 // epoch again, unless its operator skips the check with keepmq cluster resume.
-// One that runs on behind a cut link does, until the link returns: stopping it would need a lease from the standby, and
-// then a cut link alone would end the service.
+// A primary that keeps running behind a cut link does serve in the old epoch, until the link returns. Stopping it would
+// need a lease from the standby, and then a cut link alone would end the service.
 //
 // For example, P is the primary, and A, B and C are the standby, all in epoch 0. A new epoch is a time, here 7:
 //
@@ -49,8 +49,8 @@ import (
 //	A returns. The others call it with epoch 0, get its roster, and restart.
 //	P and C had no part in the promotion. They set their replicas aside, and get new copies.
 //
-// Without B's promise, P would have served in the fourth step, and set aside what it had acknowledged in the last.
-// Had A lost power before it stored the roster, it would return in epoch 0, B would drop its promise, and P would serve.
+// Without B's promise, P would have served in the fourth step, and in the last step set aside changes that it had acknowledged.
+// If A had lost power before it stored the roster, it would return in epoch 0, B would drop its promise, and P would serve.
 
 // ErrNewEpoch ends Run when the node has learnt of a promotion. It must then be opened again.
 var ErrNewEpoch = errs.E(errs.Unavailable, "a region was promoted, and this node is restarting; try again")
@@ -63,8 +63,8 @@ type laterEpochError struct{ roster []byte }
 
 func (laterEpochError) Error() string { return "a region was promoted" }
 
-// refuseEarlierEpoch returns the answer to a caller that has missed a promotion. If from
-// is 0, the caller joined the other region too late for this one to hear of it.
+// refuseEarlierEpoch returns the answer to a caller that has missed a promotion. If from is 0,
+// the caller joined the other region too late for this region to learn of it.
 func (r *roster) refuseEarlierEpoch(h hello, from uint64) error {
 	switch {
 	case from != 0:

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// maxEnds is how many ends of a log a replica that is behind remembers.
+	// maxEnds is how many logEnd values a lagging replica remembers.
 	maxEnds = 256
 	// standbyWait is how long AwaitStandby waits.
 	standbyWait = 30 * time.Second
@@ -31,8 +31,8 @@ type logEnd struct {
 	at    int64 // Unix milliseconds
 }
 
-// completeness tracks up to when replicas have all acknowledged changes. Leaders report the ends of their logs
-// with the time, so it also advances in an idle group. Its slices are by group, and hold Unix milliseconds or 0.
+// completeness tracks the time up to which replicas have every acknowledged change. Leaders report the ends of their logs with
+// a timestamp, so it also advances in an idle group. Its slices are indexed by group, and hold Unix milliseconds or 0.
 type completeness struct {
 	own     []atomic.Int64
 	standby []atomic.Int64 // the latest that the standby's best replica has reported
@@ -77,7 +77,7 @@ func (t *completeness) advance(v view, self uint64) {
 			t.expect(n, logEnd{led.End, v.seen[leader].Agreed})
 		}
 		for assigned, g := range v.reports(n) {
-			if assigned.Node == self && assigned.State != placement.Removing { // after a recovery, its log is another
+			if assigned.Node == self && assigned.State != placement.Removing { // after a recovery, it has a different log
 				t.reach(n, g.Applied)
 			}
 		}
@@ -112,7 +112,7 @@ func timeOf(milliseconds int64) time.Time {
 	return time.UnixMilli(milliseconds).UTC()
 }
 
-// AwaitStandby returns when all replicas of the standby have what was acknowledged before the call.
+// AwaitStandby returns when all replicas of the standby have every change that was acknowledged before the call.
 // Without a standby, it returns at once.
 func (c *Cluster) AwaitStandby(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, standbyWait)

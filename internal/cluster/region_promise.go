@@ -21,12 +21,12 @@ import (
 // any more. Only then does the promoting node store the new one. The other region's epochCheck needs more than half
 // without a promise, so it cannot pass, even if the promoting node dies before anybody has its roster.
 //
-// A promise ends with the epoch, when its promoter is removed, or when that later reports that it is not promoting.
+// A promise ends with the epoch, when its promoter is removed, or when its promoter later reports that it is not promoting.
 
 // promiseEpoch takes the coming epoch of the caller's promotion.
 const promiseEpoch rpc.Method[uint64, none] = "promise-epoch"
 
-// promises are those that a node has given.
+// promises holds the promises that a node has given.
 type promises struct {
 	path      string
 	highest   atomic.Uint64 // of epochs, or 0
@@ -72,7 +72,7 @@ func (p *promises) save(epochs map[uint64]uint64) error {
 	return nil
 }
 
-// coming returns the highest epoch that may have begun without this node's knowing, or 0.
+// coming returns the highest epoch that may have begun without this node's knowledge, or 0.
 func (p *promises) coming() uint64 { return max(p.highest.Load(), p.promoting.Load()) }
 
 func (p *promises) give(promoter, epoch uint64) error {
@@ -89,7 +89,7 @@ func (p *promises) give(promoter, epoch uint64) error {
 	return err
 }
 
-// release ends the promises whose promotions have come to nothing.
+// release ends the promises whose promotions were abandoned.
 func (p *promises) release(v view) {
 	p.writing.Lock()
 	defer p.writing.Unlock()

@@ -166,8 +166,8 @@ func (v view) takeoverReplicas(region string) (nodes []uint64, _ error) {
 	return nodes, nil
 }
 
-// describePromotion chooses an epoch above all that the region's nodes have promised. Two regions that cannot reach each
-// other share nothing but the time, so that orders their promotions: now is the last one that all nodes agreed on, counted onwards.
+// describePromotion chooses an epoch above every epoch that the region's nodes have promised. Two regions that cannot reach each other
+// share only the time, so the time orders their promotions. now is the last time that all nodes agreed on, plus the time since then.
 func (v view) describePromotion(region string, chosen []uint64, now time.Time) Promotion {
 	p := Promotion{Previous: v.Promotion.Epoch, Region: region, At: now.UTC().Truncate(time.Millisecond)}
 	p.Epoch = max(p.Previous+1, uint64(p.At.UnixMilli()))

@@ -13,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 )
 
-// A switch is a series of Raft's ordinary changes of members, so it loses nothing wherever it is interrupted. In each
+// A switch is a series of ordinary Raft membership changes, so an interruption at any point loses nothing. In each
 // group, the new region's replicas get votes, one of them gets the leadership, and the old region's replicas lose their votes.
 
 const (
@@ -75,7 +75,7 @@ func (a admin) switchRegion(ctx context.Context, region string) (none, error) {
 	if err := before.checkStandby(region); err != nil {
 		return none{}, err
 	}
-	if !before.Switching { // otherwise the operator turns back
+	if !before.Switching { // otherwise the operator is reversing a switch
 		if err := a.c.checkSwitch(ctx, before); err != nil {
 			return none{}, err
 		}

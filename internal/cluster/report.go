@@ -9,15 +9,15 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/group"
 )
 
-// unknownFree stands for the free bytes of a file system that cannot tell.
+// unknownFree is reported as the free bytes of a file system that does not report its usage.
 const unknownFree = 1 << 40
 
-// A report is what a node says about itself.
+// A report is a node's description of its own state.
 type report struct {
 	versionStamp
 	Version  string   // of its release
 	Clock    int64    // Unix milliseconds
-	Agreed   int64    // the same of Cluster.Now; 0: not known yet
+	Agreed   int64    // Cluster.Now in Unix milliseconds; 0: not known yet
 	Reaches  []uint64 // the nodes that it is in contact with
 	CutOff   bool     // see Cluster.missesControl
 	Stopping bool     // see Cluster.Retire
@@ -118,7 +118,7 @@ func (c *Cluster) report() report {
 	return r
 }
 
-// sightings returns the latest news of each member of r, in order.
+// sightings returns the latest observation of each member of r, in order.
 func (c *Cluster) sightings(r *roster) (all []*sighting) {
 	for _, m := range r.Members {
 		all = append(all, c.sighting(m.ID))
@@ -126,7 +126,7 @@ func (c *Cluster) sightings(r *roster) (all []*sighting) {
 	return all
 }
 
-// sighting returns the latest news of a storing node or broker.
+// sighting returns the latest observation of a storing node or broker.
 func (c *Cluster) sighting(id uint64) *sighting {
 	if id == c.id {
 		r := c.report()

@@ -13,9 +13,9 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 )
 
-// Two nodes compare their group.Timelines before they count as in contact, and again after each election. If those
-// contradict each other, the nodes stay out of contact, so neither's data reaches the other and their reports count for
-// nothing. The node that has gone back in time also leads nothing, until the operator stops one side.
+// Two nodes compare their group.Timelines before they count as in contact, and again after each election. If the timelines
+// contradict each other, the nodes stay out of contact: neither's data reaches the other, and they ignore each other's
+// reports. The node that has gone back in time also leads nothing, until the operator stops one side.
 
 const (
 	getTimelines rpc.Method[none, timelines] = "timelines"
@@ -30,10 +30,10 @@ var (
 	errPeerRolledBack = errors.New("it has gone back in time")
 )
 
-// errRolledBack is what clients see.
+// errRolledBack is the error that clients see.
 var errRolledBack = errs.E(errs.Unavailable, "this node has gone back in time, and serves nobody; see keepmq cluster status")
 
-// timelines are those of one node's replicas, by group.
+// timelines holds the timelines of one node's replicas, by group.
 type timelines map[int]replicaTimeline
 
 type replicaTimeline struct {
@@ -105,7 +105,7 @@ func (c *Cluster) fetchTimelines(ctx context.Context, peer uint64, link *rpc.Con
 }
 
 // contradictsAPeer reports whether this node has gone back in time according to the timelines that it has fetched.
-// A new leader asks, because it would otherwise serve until the next comparison.
+// A new leader checks this, because it would otherwise serve until the next comparison.
 func (c *Cluster) contradictsAPeer() bool {
 	v := c.view(c.roster.get())
 	ours := c.timelines()
@@ -132,13 +132,13 @@ func (c *Cluster) noteRollback(v view) {
 }
 
 // WentBack reports whether the groups may have lost changes that clients have seen: in a promotion, a recovery,
-// or a start from a snapshot. Each of these counts until all groups have been served, so that every one learns of it.
+// or a start from a snapshot. It stays true until all groups have been served, so that every group learns of it.
 func (c *Cluster) WentBack() bool {
 	r := c.roster.get()
 	return r.Promotion.Pending || r.Recovery != "" || c.untoldRollback.Load()
 }
 
-// tellOfRollback records a rollback or a recovery if that is due. After a failure, it still is.
+// tellOfRollback records a rollback or a recovery that is not recorded yet. After a failure, the next call tries again.
 func (l *Leader) tellOfRollback(ctx context.Context) {
 	r := l.c.roster.get()
 	if !l.c.WentBack() || !l.c.view(r).allLed() {

@@ -15,8 +15,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 )
 
-// A roster lists the nodes. Only the leader of the control group changes it. Nodes also
-// pass committed versions on, so that one that was away learns of new members.
+// A roster lists the nodes. Only the leader of the control group changes it. Nodes also pass
+// committed versions to each other, so that a node that was down learns of new members.
 type roster struct {
 	Version uint64   `json:"version"`
 	Groups  int      `json:"groups"` // of messages

@@ -102,7 +102,7 @@ func checkSecret(shared secret.String) error {
 	return nil
 }
 
-// What a seed's data folder holds. The values cross the network.
+// The possible contents of a seed's data folder. The values cross the network.
 const (
 	holdsNothing = "nothing"
 	holdsServer  = "server" // the data of a single server
@@ -114,7 +114,7 @@ type seedRequest struct {
 	Join *application
 }
 
-// A seedState is what a node tells those who know the secret.
+// A seedState is a node's description of itself for callers that know the secret.
 type seedState struct {
 	Holds        string
 	Process      string            // random, so that a node recognises itself under any name
@@ -170,7 +170,7 @@ var (
 	errNoSeeds     = errors.New("it has no cluster.seeds, or runs an older release")
 )
 
-// explainSeedError puts the usual failures into words that are the same at each attempt.
+// explainSeedError rewords the usual failures, so that their text is the same at each attempt.
 func explainSeedError(ctx context.Context, err error) error {
 	var untrusted *tls.CertificateVerificationError
 	switch {

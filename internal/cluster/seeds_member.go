@@ -55,8 +55,8 @@ func (c *Cluster) admitCandidate(app application) admission {
 	return admission{Roster: encoded, Secret: secret}
 }
 
-// admitCandidate adds a node. If a member has its address, that member has lost its data and
-// leaves. The new one gets another number, so no vote or entry of the old one counts for it.
+// admitCandidate adds a node. If a member has its address, that member has lost its data and leaves.
+// The new node gets a different number, so no vote or entry of the old member counts for it.
 func (a admin) admitCandidate(ctx context.Context, app application) ([]byte, error) {
 	err := a.edit(func(r *roster) error {
 		if known, err := a.admittedBefore(r, app); known {

@@ -11,7 +11,7 @@ import (
 const (
 	// stableAfter is how long a cluster must be healthy, with the same roster, to count as stable.
 	stableAfter = 5 * time.Second
-	// stableUpkeep is the period of upkeep that then has nothing to find.
+	// stableUpkeep is the period of upkeep in a stable cluster, where it has nothing to find.
 	stableUpkeep = time.Second
 )
 
@@ -19,12 +19,12 @@ const (
 type stability struct {
 	stableRoster atomic.Pointer[roster] // nil: it is not stable
 
-	// Used by tend.
+	// Used by the loop that maintains this node's groups.
 	roster *roster
 	since  time.Time
 }
 
-// noteStability takes in one round of tend.
+// noteStability records the result of one round of group maintenance.
 func (c *Cluster) noteStability(v view, healthy bool) {
 	s := &c.stability
 	if !healthy || v.roster != s.roster {
@@ -41,7 +41,7 @@ func (c *Cluster) isStable() bool {
 	return c.stability.stableRoster.Load() == c.roster.get() && !c.stopping.Load()
 }
 
-// tendPeriod returns the time from one round of tend to the next. A stable cluster has news only with its reports.
+// tendPeriod returns the time between two rounds of group maintenance. A stable cluster learns of changes only from its reports.
 func (c *Cluster) tendPeriod() time.Duration {
 	if c.isStable() {
 		return reportEvery

@@ -10,7 +10,7 @@ import (
 // A PartReport is the health of one part of a node's process.
 type PartReport = parts.Report
 
-// TroubleOf returns what a node has last said about its parts, or nothing if it is unreachable.
+// TroubleOf returns a node's latest reports about its parts, or nothing if it is unreachable.
 func (c *Cluster) TroubleOf(node uint64) []PartReport {
 	s := c.sighting(node)
 	if s.err != nil {
@@ -19,7 +19,7 @@ func (c *Cluster) TroubleOf(node uint64) []PartReport {
 	return s.Trouble
 }
 
-// partProblems returns the trouble of the nodes' parts, except for what Diagnose names with more detail.
+// partProblems returns the problems of the nodes' parts, except those that Diagnose describes in more detail.
 func (c *Cluster) partProblems(status health.Cluster) []health.Problem {
 	var problems []health.Problem
 	for _, n := range status.All() {

@@ -36,7 +36,7 @@ type Verification struct {
 // OK reports whether all replicas were found equal.
 func (v Verification) OK() bool { return len(v.Damaged)+len(v.Disputed)+len(v.Unchecked) == 0 }
 
-// Verify compares the checksums of a group's replicas now, and has those replaced that differ from the majority.
+// Verify compares the checksums of a group's replicas now. Replicas that differ from the majority are then replaced.
 func (c *Client) Verify(ctx context.Context, group int) (Verification, error) {
 	return verifyGroup.Call(ctx, c.link, group)
 }
@@ -50,7 +50,7 @@ func (l *Leader) verifyDaily(ctx context.Context) {
 
 func (l *Leader) verifyDue(ctx context.Context, now time.Time) {
 	for n, g := range l.c.roster.get().Placement {
-		if until := g.NextCheck.Sub(now); until > 0 && until <= checkEvery { // more comes from a wrong clock
+		if until := g.NextCheck.Sub(now); until > 0 && until <= checkEvery { // a longer time comes from a wrong clock
 			continue
 		}
 		result, err := l.verify(ctx, n)

@@ -4,13 +4,13 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 )
 
-// A clusterVersion numbers what the nodes of a cluster can say to each other. Each version includes all lower ones.
+// A clusterVersion is a version of the protocol between the nodes of a cluster. Each version includes all lower ones.
 //
 // Each node states its own when it applies to join, and in each report. Two nodes speak the lower of theirs, as in TLS,
 // so a running cluster can be upgraded one node at a time. A node that is out of contact counts as the lowest version.
 //
-// A new field that an older node may ignore needs no new version, and neither does a call whose caller handles
-// rpc.ErrUnknownMethod. Links that separate roles use too, such as brokerlink and remoteengine, have only those two ways.
+// A new field that an older node may ignore needs no new version, and neither does a call whose caller handles rpc.ErrUnknownMethod.
+// Links that are also used between separate roles, such as brokerlink and remoteengine, can change only in those two ways.
 // For anything else, add a version at the end of this list, and compare the negotiated one with it.
 type clusterVersion int
 
@@ -109,14 +109,14 @@ func (c *Cluster) RequireHomes() (bool, error) {
 // A Release is the oldest kind of node that handles some change correctly.
 type Release clusterVersion
 
-// The releases, by their stored formats. Nodes of a format that are older than its last clusterVersion count as the format before.
+// The releases, by their stored formats. A node that is older than the last clusterVersion of its format counts as the previous format.
 const (
 	Format17 = Release(versionRegions)
 	Format18 = Release(versionHomes)
 )
 
-// CheckUpgraded refuses what a node before some release would get wrong, and names that node. what is the subject of a sentence.
-// It changes nothing and never waits, so it may be called in a transaction.
+// CheckUpgraded refuses a change that a node older than least would handle wrongly, and names that node. The parameter what
+// is the subject of the error's sentence. It changes nothing and never waits, so it may be called in a transaction.
 func (c *Cluster) CheckUpgraded(least Release, what string) error {
 	r := c.roster.get()
 	if r.requiredVersion() >= clusterVersion(least) {

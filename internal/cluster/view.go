@@ -8,7 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/placement"
 )
 
-// A view is a roster with the latest news of its storing nodes.
+// A view is a roster with the latest observation of each storing node.
 type view struct {
 	*roster
 	seen map[uint64]*sighting
@@ -22,7 +22,7 @@ func (c *Cluster) view(r *roster) view {
 	return v
 }
 
-// reports yields what the reachable replicas of group n say. A node that has not made
+// reports yields the reports of the reachable replicas of group n. A node that has not made
 // its replica yet, or still runs an earlier one, is left out.
 func (v view) reports(n int) iter.Seq2[placement.Replica, groupReport] {
 	return func(yield func(placement.Replica, groupReport) bool) {
@@ -64,7 +64,7 @@ func (v view) allLed() bool {
 	return true
 }
 
-// primarySightings returns the news of the primary region's nodes, in order.
+// primarySightings returns the latest observations of the primary region's nodes, in order.
 func (v view) primarySightings() (all []*sighting) {
 	for _, m := range v.membersIn(v.primary()) {
 		all = append(all, v.seen[m.ID])
@@ -100,7 +100,7 @@ type reportedLeader struct {
 	end        context.CancelFunc
 }
 
-// noteLeaders draws the conclusions from a new sighting.
+// noteLeaders updates the reported leader of each group after a new observation.
 func (c *Cluster) noteLeaders() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -15,7 +15,7 @@ var (
 	ErrDiffers = errors.New("the replica needs a new copy")
 )
 
-// A Checksum is that of a replica's state at one index.
+// A Checksum is the checksum of a replica's state at one index.
 type Checksum struct {
 	Index uint64
 	Done  bool
@@ -33,7 +33,7 @@ func (l *Leader) RequestChecksums() (index uint64, err error) {
 	return index, err
 }
 
-// beginChecksum holds the applier up only until the machine has pinned its state.
+// beginChecksum starts a checksum. It blocks the applier only until the machine has pinned its state.
 func (g *Group) beginChecksum(index uint64) {
 	g.endChecksum()
 	ctx, cancel := context.WithCancel(g.life)

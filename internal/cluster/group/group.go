@@ -31,10 +31,10 @@ const (
 	heartbeatTicks = 2  // the loop sends heartbeats itself, as ReadIndex, to learn when they are answered
 	electionTicks  = 20 // a follower waits this long, and up to a quarter more
 	election       = electionTicks * tick
-	// lease is how long a leader trusts a majority's answer. It is shorter than
-	// election, for which that majority refuses to vote for anyone else.
+	// lease is how long a leader trusts a majority's answer. It is shorter than election,
+	// the time for which that majority refuses to vote for any other node.
 	lease = 800 * time.Millisecond
-	// commitSyncDelay is how long a new commit index waits for entries with which to reach the disk.
+	// commitSyncDelay is how long a new commit index waits, so that it can be written to disk together with new entries.
 	commitSyncDelay = 5 * time.Second
 	// retry is the pause after a failed write, usually to a full disk.
 	retry = 500 * time.Millisecond
@@ -84,7 +84,7 @@ type Status struct {
 	Written          int64     `cbor:",omitempty"` // bytes of changes that it has logged since it was opened
 	Checksum         *Checksum `cbor:",omitempty"` // the latest
 
-	Following []uint64         `cbor:",omitempty"` // on the leader: the members that keep up, if at a distance
+	Following []uint64         `cbor:",omitempty"` // on the leader: the members that keep up, possibly with some lag
 	Behind    map[uint64]int64 `cbor:",omitempty"` // on the leader: the bytes that each learner lacks, or NeedsCopy
 }
 
@@ -113,9 +113,9 @@ type Group struct {
 	stored     raftlog.Contents // without Entries, which are in memory
 	conf       *pb.ConfState
 	ticks      uint64
-	heard      uint64    // the tick at which it last heard from a leader or a candidate, or was one
-	ticked     time.Time // from when it owes ticks; see tick.go
-	changed    time.Time // when its leader or members last did
+	heard      uint64    // the tick at which it last heard from a leader or a candidate, or was itself one
+	ticked     time.Time // the time from which it has ticks to catch up; see tick.go
+	changed    time.Time // when its leader or members last changed
 	compacted  time.Time
 	compacting bool
 	offsets    []offset
@@ -128,7 +128,7 @@ type Group struct {
 	receiving   sync.Mutex // one incoming snapshot at a time
 	wake        chan struct{}
 	backlog     atomic.Int64 // bytes that wait for the applier
-	confirmed   atomic.Int64 // when the last heartbeat that a majority answered was sent, since began
+	confirmed   atomic.Int64 // the send time of the last heartbeat that a majority answered, relative to began
 	proposals   atomic.Uint64
 	written     atomic.Int64
 	damaged     atomic.Bool
@@ -211,7 +211,7 @@ func (g *Group) resolve(what string) {
 }
 
 // insist repeats write until it succeeds, and reports false if the group stopped first.
-// A node that cannot write does not lead.
+// A node that cannot write must not lead.
 func (g *Group) insist(what string, write func() error) bool {
 	for failed := false; ; failed = true {
 		err := write()
@@ -232,7 +232,7 @@ func (g *Group) insist(what string, write func() error) bool {
 	}
 }
 
-// offer has the loop run fn, unless it is too far behind.
+// offer makes the loop run fn, unless the loop is too far behind.
 func (g *Group) offer(fn func()) {
 	select {
 	case g.calls <- fn:
@@ -240,7 +240,7 @@ func (g *Group) offer(fn func()) {
 	}
 }
 
-// call has the loop run fn, unless ctx ends first.
+// call makes the loop run fn, unless ctx ends first.
 func (g *Group) call(ctx context.Context, fn func()) {
 	select {
 	case g.calls <- fn:

@@ -35,7 +35,7 @@ func (g *Group) noteOffset() {
 	}
 }
 
-// bytesAfter returns the size of the entries after index, plus at most those of one wake-up.
+// bytesAfter returns the size of the entries after index. The result may be too high by the entries of one wake-up.
 func (g *Group) bytesAfter(index uint64) int64 {
 	i, exact := slices.BinarySearchFunc(g.offsets, index, func(o offset, index uint64) int { return cmp.Compare(o.index, index) })
 	if !exact {
@@ -69,7 +69,7 @@ func (g *Group) describeFollowers(s *Status, committed uint64) {
 	})
 }
 
-// End returns an index that no change acknowledged so far is after, or 0 if another node may lead by now.
+// End returns an upper bound on the indexes of all changes acknowledged so far, or 0 if another node may be the leader by now.
 func (l *Leader) End() uint64 {
 	if !l.Valid() {
 		return 0

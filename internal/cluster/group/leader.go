@@ -52,8 +52,8 @@ func (g *Group) unconfirmed() time.Duration {
 	return time.Since(g.began) - time.Duration(g.confirmed.Load())
 }
 
-// Propose replicates the change that parts add up to. If apply is not nil, it runs
-// instead of Machine.Apply on this node, and never after Propose has returned.
+// Propose replicates the change that is the concatenation of parts. If apply is not nil, it
+// runs instead of Machine.Apply on this node, and never after Propose has returned.
 //
 // It takes no context: a caller who gave up would not know what the state is.
 func (l *Leader) Propose(apply func(index uint64) error, parts ...[]byte) error {
@@ -199,8 +199,8 @@ func (g *Group) transfer(ctx, view context.Context, to uint64) {
 	}
 }
 
-// endTerm steps down after a failed transfer. The order to take over may still arrive, and
-// its election would ignore this node's lease. In a later term the order is void.
+// endTerm steps down after a failed transfer. The order to take over may still reach the other node, and
+// the election that it starts would ignore this node's lease. In a later term, the order has no effect.
 func (g *Group) endTerm(ctx, view context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -35,8 +35,8 @@ func (g *Group) Step(m *pb.Message) {
 			return
 		}
 	case pb.MsgPreVote, pb.MsgVote:
-		// Before a restart, this node may have confirmed a lease that still runs.
-		// A vote with a context is one that the leader itself asked for.
+		// Before a restart, this node may have confirmed a lease that has not expired yet.
+		// A vote request with a context comes from an election that the leader itself asked for.
 		if time.Since(g.began) < lease && len(m.Context) == 0 {
 			return
 		}
@@ -59,7 +59,7 @@ func (g *Group) accepts(m *pb.Message) bool {
 	empty := last == 0
 	switch m.GetType() {
 	case pb.MsgPreVote, pb.MsgVote:
-		// The candidate means an earlier replica on this node, whose entries this one cannot defend.
+		// An empty replica must not vote: the request is meant for an earlier replica on this node, whose entries this one lacks.
 		return !empty
 	case pb.MsgAppResp:
 		return m.GetIndex() <= last // otherwise this replica has gone back in time, and the sender confirms other entries
@@ -104,7 +104,7 @@ func (g *Group) loop() {
 	g.syncCommit(0)
 }
 
-// drain does all that Raft asks for, and reports false once the group has stopped.
+// drain does all the work that Raft has ready, and reports false once the group has stopped.
 func (g *Group) drain() bool {
 	for g.life.Err() == nil && g.raft.HasReady() {
 		g.handle(g.raft.Ready())
@@ -176,7 +176,7 @@ func (g *Group) appendLog(entries []*pb.Entry) bool {
 	g.unsynced = time.Time{}
 	if err := g.log.Append(g.stored.State, entries); err != nil {
 		g.report(cannotWriteLog, err)
-		return g.rewriteLog() // into a new file: a second sync of this one could skip what the first has lost
+		return g.rewriteLog() // into a new file, because a second sync of this one could skip the data that the failed sync lost
 	}
 	return true
 }

@@ -46,9 +46,9 @@ func Found(dir string, voters []uint64, fill func(dir string) error) error {
 	return writeLog(dir, raftlog.Contents{Base: base, Generation: 1, State: &pb.HardState{Term: base.Term, Commit: base.Index}})
 }
 
-// Recover makes node the only member of the stopped groups in dirs. Changes that
-// had not reached this node are lost. Once all groups prove usable, and before any is
-// changed, it calls isolate, which must cut the node off from the former members.
+// Recover makes node the only member of the stopped groups in dirs. Changes that had not
+// reached this node are lost. After it has checked that all groups are usable, and before it
+// changes any, it calls isolate, which must cut the node off from the former members.
 func Recover(dirs []string, node uint64, isolate func() error) error {
 	all := make([]raftlog.Contents, len(dirs))
 	for i, dir := range dirs {

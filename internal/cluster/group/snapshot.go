@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// reachFile ends every snapshot. Its text is an index that the copied state is not
-	// ahead of: the state keeps changing while it is copied.
+	// reachFile is the last file of every snapshot. It holds an upper bound on the index
+	// of the copied state, because the state keeps changing while it is copied.
 	reachFile      = "reach"
 	outgoingPrefix = "outgoing-"
 )

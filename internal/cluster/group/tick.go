@@ -11,8 +11,8 @@ import (
 // Waking the process costs far more than a tick does. So a stable group wakes only once in stableTicks,
 // together with all others, and makes up for the ticks in between. Its leader sends one heartbeat then.
 //
-// The lease needs a follower never to count more ticks than have passed since it heard from its leader.
-// So the ticks that it owes count from that moment, if it is later than the last wake-up. A follower that
+// The lease requires that a follower never counts more ticks than have passed since it heard from its leader.
+// So the ticks that it catches up count from that moment, if that is later than its last wake-up. A follower that
 // misses a heartbeat wakes for every tick again, long before its election is due.
 const (
 	stableTicks  = 4
@@ -36,7 +36,7 @@ func (g *Group) period() time.Duration {
 	return tick
 }
 
-// advance does the ticks of a period that has ended, and what is due with them.
+// advance runs the ticks of a period that has ended, and the work that is due with them.
 func (g *Group) advance(period time.Duration) {
 	owed := min(period, time.Since(g.ticked)).Round(tick) / tick
 	g.ticked = time.Now()
@@ -64,7 +64,7 @@ func (g *Group) tick() {
 		g.raft.Tick()
 		g.raft.Tick()
 	} else if s == raft.StateFollower && g.ticks-g.heard > electionTicks {
-		// The leader's lease is over. What is left of the wait only keeps candidates apart, and a quarter of it does that.
+		// The leader's lease is over. The rest of the wait only prevents split votes, and a quarter of it is enough for that.
 		g.raft.Tick()
 		g.raft.Tick()
 		g.raft.Tick()

@@ -9,8 +9,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// Raft assumes that a majority never forgets. If one starts from old snapshots of its disks, it commits other entries
-// at indexes that were committed before, often even in the same term, and Raft takes those for equal. Timelines tell them apart.
+// Raft assumes that a majority never forgets. If a majority starts from old snapshots of its disks, it commits different entries
+// at indexes that were committed before, often even in the same term, and Raft treats those as equal. Timelines tell them apart.
 //
 // Two kinds of committed entries leave a mark: the first of a term, and the first proposal of a Leader, whose number is
 // the time in nanoseconds. Nothing is acknowledged after a start until both are committed. So replicas have the same
@@ -73,7 +73,8 @@ func (t Timeline) Compare(other Timeline) Rollback {
 		}
 		return NoRollback
 	}
-	// The replica that has started at the fork has gone back. After a snapshot of a stopped node both have, and it is the later one.
+	// The replica that was started at the fork has gone back. After a snapshot of a stopped node, both were started there,
+	// and the one that started later has gone back.
 	if ourNext < theirNext || ourNext == theirNext && firstTime(ours) > firstTime(theirs) {
 		return ThisRolledBack
 	}
@@ -122,7 +123,7 @@ type timelineBuilder struct {
 	commitTerm uint64 // of the entry at Commit
 }
 
-// newTimelineBuilder starts at a snapshot. One of an earlier release has no encoded timeline.
+// newTimelineBuilder starts at a snapshot. A snapshot from an earlier release has no encoded timeline.
 func newTimelineBuilder(base *pb.SnapshotMetadata, encoded []byte) timelineBuilder {
 	t := timelineBuilder{Timeline{After: base.GetIndex(), Commit: base.GetIndex()}, base.GetTerm()}
 	if len(encoded)%markSize != 8 {

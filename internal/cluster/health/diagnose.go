@@ -54,7 +54,7 @@ func (c *Cluster) Diagnose(minority error) {
 	}
 }
 
-// Name returns how people are told of a node, as in "node 2 (10.0.0.2:7883)".
+// Name returns the node's name for messages to people, as in "node 2 (10.0.0.2:7883)".
 func (n Node) Name() string { return n.ShortName() + " (" + n.Address + ")" }
 
 // ShortName is Name without the address.

@@ -40,7 +40,7 @@ func (s Standby) Copying() bool {
 	return joining && s.LagSeconds == nil && len(s.Lacks) == 0 && s.Error == ""
 }
 
-// StandbyProblems returns what keeps the standby from taking over without a loss.
+// StandbyProblems returns the problems that keep the standby from taking over without a loss.
 func (c Cluster) StandbyProblems() []Problem {
 	c.Problems = nil
 	for _, n := range c.Standby.Nodes {
@@ -50,7 +50,7 @@ func (c Cluster) StandbyProblems() []Problem {
 	return c.Problems
 }
 
-// diagnoseRegions names what concerns a region as a whole, and reports whether that explains groups without a leader.
+// diagnoseRegions adds the problems of a whole region, and reports whether they explain why groups have no leader.
 func (c *Cluster) diagnoseRegions(minority error) bool {
 	s := c.Standby
 	switch {

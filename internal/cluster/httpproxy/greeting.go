@@ -20,12 +20,12 @@ var (
 
 const maxGreeting = 1 << 20
 
-// A Greeting is what a node needs to end TLS for the peer.
+// A Greeting holds the data that a node needs to terminate TLS for the peer.
 type Greeting struct {
 	ClientNames [][]byte // the subjects of the authorities whose client certificates are asked for
 }
 
-// RequestLink makes a new link one for requests.
+// RequestLink asks the peer to use a new link for requests.
 func RequestLink(link io.ReadWriter) (Greeting, error) {
 	if _, err := link.Write([]byte{0}); err != nil {
 		return Greeting{}, err

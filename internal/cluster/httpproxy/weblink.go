@@ -26,8 +26,8 @@ const (
 	certificateField = "Keepmq-Link-Certificate"
 )
 
-// Proxy returns the handler for the public port. dial must return mutual TLS. At most
-// most requests are passed on at a time. explain tells a client why its request was not.
+// Proxy returns the handler for the public port. dial must return a mutual TLS connection. The parameter most
+// limits the concurrent requests. explain returns the text that tells a client why its request was not forwarded.
 func Proxy(dial func(context.Context) (net.Conn, error), most int, explain func(error) string, log *slog.Logger) http.Handler {
 	proxy := &httputil.ReverseProxy{
 		Rewrite:  describe,

@@ -6,16 +6,16 @@ import (
 )
 
 const (
-	// sameKind is how many times a group counts against a node that is to take one of the same kind.
+	// sameKind is the factor for the load of a node's groups that are of the same kind as the group to be placed.
 	sameKind = 5
-	// margin is the share of a group's load that a move must gain, so that noise moves nothing back and forth.
+	// margin is the minimum gain of a move, as a share of the group's load, so that noise does not move groups back and forth.
 	margin = 0.5
 	// maxIncoming is how many copies one node receives at a time for the sake of balance.
 	maxIncoming = 2
 )
 
-// A cost says how badly a node suits a replica. It counts pairs of replicas, and the same rule
-// chooses sources and targets. So every move lowers one sum over the cluster, and moves come to an end.
+// A cost measures how badly a node suits a replica. It counts pairs of replicas, and the same rule chooses
+// sources and targets. So every move lowers one sum over the whole cluster, and rebalancing terminates.
 type cost struct {
 	neighbours int     // the group's other replicas in the node's zone
 	load       float64 // of the node's other groups
@@ -25,7 +25,7 @@ func (c cost) compare(d cost) int {
 	return cmp.Or(cmp.Compare(c.neighbours, d.neighbours), cmp.Compare(c.load, d.load))
 }
 
-// cost returns the cost of a replica of g on a node, once the replica on the node without is gone.
+// cost returns the cost of a replica of g on a node. It ignores g's replica on the node with the ID without.
 func (p *Plan) cost(g *Group, node Node, without uint64) (c cost) {
 	for _, r := range g.Replicas {
 		if r.State == Staying && r.Node != without && node.Zone != "" && p.node(r.Node).Zone == node.Zone {
@@ -68,7 +68,7 @@ func (p *Plan) bestTarget(g *Group, from uint64) (best uint64) {
 	return best
 }
 
-// worstHolder returns the node whose replica g can best do without.
+// worstHolder returns the node whose replica of g is the best one to remove.
 func (p *Plan) worstHolder(g *Group) uint64 {
 	holders := slices.DeleteFunc(g.staying(), func(id uint64) bool { return id == g.Pinned })
 	for _, id := range holders {

@@ -1,8 +1,8 @@
 // Package placement decides which nodes hold the replicas of each group.
 //
 // It only computes. The leader of the control group describes the cluster, calls Plan.Advance,
-// and commits the result. A move names its source and its target at once, and the source goes
-// only when the target votes.
+// and commits the result. A move names its source and its target together, and the source is
+// removed only once the target is a voter.
 package placement
 
 import (
@@ -148,7 +148,7 @@ func (p *Plan) retireSurplus(n int) {
 	}
 }
 
-// removeRetired lets the retiring replicas go that the group no longer needs.
+// removeRetired starts to remove the retiring replicas that the group no longer needs.
 func (p *Plan) removeRetired(g *Group) {
 	staying := g.staying()
 	complete := len(staying) >= g.Want
@@ -178,7 +178,7 @@ func (p *Plan) move(n int, from, to uint64) {
 	p.decide("group %d from node %d to node %d", n, from, to)
 }
 
-// add gives a node a replica, or lets it keep one that was to go.
+// add gives a node a replica, or lets it keep one that was about to be removed.
 func (p *Plan) add(g *Group, to uint64) {
 	if retiring := g.on(to); retiring != nil {
 		retiring.State = Staying

@@ -98,7 +98,7 @@ func (e *Engine) Import(ctx context.Context, id engine.PartitionID, records engi
 	return translate(err)
 }
 
-// during runs fn unless the Import has returned, and keeps it from returning meanwhile.
+// during runs fn unless the Import has returned, and keeps the Import from returning while fn runs.
 func (l *link) during(handle uint64, fn func(*importer) error) error {
 	im := l.imports.get(handle)
 	if im == nil {

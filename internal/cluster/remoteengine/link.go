@@ -74,8 +74,8 @@ func (l *link) watch(ctx context.Context) {
 	l.conn.Wait()
 }
 
-// translate gives a broken link the engine's terms: sessions are lost, outcomes in doubt.
-// It also explains a method that the other end does not have.
+// translate converts the error of a broken link to the engine's errors: sessions are lost, and outcomes are in doubt.
+// It also explains the error for a method that the other end does not have.
 func translate(err error) error {
 	if errors.Is(err, rpc.ErrBroken) {
 		return fmt.Errorf("%w (%w, %w)", err, engine.ErrClosed, engine.ErrLost)
@@ -86,7 +86,7 @@ func translate(err error) error {
 	return err
 }
 
-// expect calls send with the number under which the server is to answer done.
+// expect registers the callback done under a new number, and calls send with that number for the server's answer.
 func (l *link) expect(done func(error), send func(number uint64) error) {
 	n := l.numbers.Add(1)
 	if done != nil {

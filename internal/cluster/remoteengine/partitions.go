@@ -83,7 +83,7 @@ func (s *server) handleParts(clientsOnly bool) {
 		if clientsOnly && r.Arg.Owner.Kind == auth.System {
 			return engine.PartState{}, errs.E(errs.Denied, "a broker may not see the server's own sessions")
 		}
-		return s.engine.PartState(ctx, r.Arg) // no more than a claim tells it
+		return s.engine.PartState(ctx, r.Arg) // this reveals no more than a claim does
 	})
 	method(s, callChangePart, func(ctx context.Context, r request[engine.PartChange]) (none, error) {
 		if clientsOnly && r.Arg.ID.Owner.Kind == auth.System {

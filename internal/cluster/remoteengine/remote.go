@@ -28,7 +28,7 @@ const (
 	dialTimeout = 5 * time.Second
 	// minLinkGap keeps callers from spinning on a peer that accepts links and closes them.
 	minLinkGap = 100 * time.Millisecond
-	// For outageMemory after a failed dial, callers give the next one only briefWait,
+	// For outageMemory after a failed dial, callers wait only briefWait for the next dial,
 	// so that a loop over many organisations does not wait seconds for each.
 	outageMemory = 2 * time.Second
 	briefWait    = 200 * time.Millisecond

@@ -18,8 +18,8 @@ type Links struct {
 	retired atomic.Bool
 }
 
-// Retire takes the sessions from their holders, and waits until those have all that was delivered
-// to them, or ctx ends. Call it once nothing is published any more, and before the links are closed.
+// Retire takes the sessions from their holders, and waits until the holders have received all deliveries,
+// or ctx ends. Call it once nothing is published any more, and before the links are closed.
 func (l *Links) Retire(ctx context.Context) {
 	l.retired.Store(true)
 	var all sync.WaitGroup

@@ -24,7 +24,7 @@ type server struct {
 	sessions  table[uint64, held]
 	snapshots table[uint64, taken]
 
-	mu sync.Mutex // orders spawn after the opening and before the final wait
+	mu sync.Mutex // ensures that spawn runs only after the connection is opened and before the final wait
 	wg sync.WaitGroup
 }
 
@@ -40,13 +40,13 @@ func (s *server) tenantOf(id engine.PartitionID) *tenant {
 	return s.tenants.ensure(org)
 }
 
-// Serve offers e on nc until ctx ends, when it returns nil, or the connection does. It
-// closes nc, and lets go of the client's sessions and snapshots before it returns.
+// Serve offers e on nc until ctx or the connection ends. It returns nil if ctx ended. It
+// closes nc, and releases the client's sessions and snapshots before it returns.
 func Serve(ctx context.Context, nc net.Conn, e engine.Store) error {
 	return new(Links).Serve(ctx, nc, e)
 }
 
-// Serve is the function Serve for a link that Retire is to reach.
+// Serve is like the function Serve, and adds the link to l so that Retire covers it.
 func (l *Links) Serve(ctx context.Context, nc net.Conn, e engine.Store) error {
 	return l.serve(ctx, nc, e, (*server).handleAll)
 }

@@ -39,8 +39,8 @@ type held struct {
 	session engine.Session
 }
 
-// Deliver implements engine.Sink. Without room, QoS 0 is dropped and anything else
-// costs the session, so that there is never a silent gap.
+// Deliver implements engine.Sink. If there is no room, a QoS 0 message is dropped, and any other
+// causes the loss of the session, so that there is never a silent gap.
 func (h *held) Deliver(m *engine.Message, d engine.Delivery) {
 	switch {
 	case h.lost.Load():

@@ -156,7 +156,7 @@ func (w ControlWriter) Database(ctx context.Context) (store.DB, error) {
 	})
 }
 
-// DatabaseApplied is that of the Control. It includes every update that has returned.
+// DatabaseApplied is Control.DatabaseApplied. It includes every update that has returned.
 func (w ControlWriter) DatabaseApplied() uint64 { return w.state.DatabaseApplied() }
 
 // History returns the store of readings.

@@ -79,7 +79,7 @@ func (c *Copy) Database(ctx context.Context) (store.DB, error) {
 	return c.control.database.Lead(ctx, func(_ []byte, commit func(uint64) error) error { return commit(math.MaxInt64) })
 }
 
-// DB returns the Pebble store. That of a Control holds history.
+// DB returns the Pebble store. In the copy of a Control, it holds history.
 func (c *Copy) DB() *pebble.DB { return c.kv.db }
 
 // Commit writes b to the copy alone.

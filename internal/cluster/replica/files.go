@@ -23,8 +23,8 @@ const (
 	appliedSuffix = ".applied"
 )
 
-// A fileChange adds the file Staged, writes Data, renames to To, or else removes. Each can be
-// repeated, because a crash may come between the change and its index.
+// A fileChange adds the file Staged, writes Data, renames the file to To, or else removes it. Each is
+// idempotent, because a crash may come between making the change and storing its index.
 type fileChange struct {
 	Name, To     string
 	Offset, Size int64
@@ -36,7 +36,7 @@ type fileChange struct {
 type files struct {
 	dir    string
 	copier Copier
-	// incompleteUntil is an index up to which a file may be missing that is removed by then. The applier owns it.
+	// incompleteUntil is an index before which a file may be missing, because a change up to that index removes it. The applier owns it.
 	incompleteUntil uint64
 
 	mu      sync.Mutex // held during a change or a checkpoint; guards applied, which only the applier changes

@@ -39,9 +39,9 @@ type KV struct {
 
 // A Follower keeps a part of a KV in memory while another node leads. It hears of every change, before the next is made.
 type Follower interface {
-	// Applied follows a batch of another leader.
+	// Applied is called after a batch from another node's leader has been applied.
 	Applied(*pebble.Batch)
-	// Reset precedes a batch of this node's leader, and Close. The Follower drops what it has, and stops reading the store.
+	// Reset is called before a batch of this node's leader, and before Close. The Follower drops its data, and stops reading the store.
 	Reset()
 }
 
@@ -157,12 +157,12 @@ func (k *KV) Checkpoint(dir string) error {
 	return k.db.Checkpoint(dir)
 }
 
-// Close implements group.Machine. It does not wait for room on a full disk, since the log has all that the store lacks.
-// The store then closes once there is room, or with the process.
+// Close implements group.Machine. It does not wait for room on a full disk, since the log has every change that the store lacks.
+// The store then closes once there is room, or when the process ends.
 func (k *KV) Close() error {
 	k.resetFollower()
 	select {
-	case <-k.noRoom: // that may be long ago
+	case <-k.noRoom: // the notification may be old
 	default:
 	}
 	closed := make(chan error, 1)
@@ -188,7 +188,7 @@ func WriteKV(l *group.Leader) KVWriter { return KVWriter{kv: l.Machine.(*KV), le
 // DB returns the store, for reading and for making batches.
 func (w KVWriter) DB() *pebble.DB { return w.kv.db }
 
-// Follower returns that of the KV, or nil.
+// Follower returns the KV's Follower, or nil.
 func (w KVWriter) Follower() Follower { return w.kv.follower }
 
 // Commit writes b once a majority has it on disk.

@@ -39,7 +39,7 @@ func (c *Control) Sum(ctx context.Context, index uint64, pinned func()) ([]byte,
 	}
 	snapshot := c.history.db.NewSnapshot()
 	defer snapshot.Close()
-	links := filepath.Join(filepath.Dir(c.files.dir), "outgoing-sum") // so named, they do not count in group.Group.Size
+	links := filepath.Join(filepath.Dir(c.files.dir), "outgoing-sum") // with this name, they do not count in group.Group.Size
 	if err := os.RemoveAll(links); err != nil {                       // left by a crash
 		return nil, err
 	}

@@ -44,7 +44,7 @@ type Peer struct {
 // A Handler serves one connection, which is closed when it returns or ctx ends.
 type Handler func(ctx context.Context, nc net.Conn)
 
-// NewPeer returns the role name, at address, as the role self sees it.
+// NewPeer returns the Peer with the given role name and address, as seen from the role self.
 func NewPeer(self, name, address string, shared secret.String) (*Peer, error) {
 	if len(shared.Reveal()) < MinSecret {
 		return nil, errs.E(errs.Invalid, "the secret must have at least %d characters; make one with: openssl rand -hex 32", MinSecret)
@@ -73,7 +73,7 @@ func keyOf(shared secret.String, holder, towards string) ed25519.PrivateKey {
 // Offer lets the peer use a service. Call it before Serve.
 func (p *Peer) Offer(service string, h Handler) { p.services[service] = h }
 
-// Dialer returns what connects to a service of the peer. The context bounds only the dial.
+// Dialer returns a function that connects to a service of the peer. The context bounds only the dial.
 func (p *Peer) Dialer(service string) func(context.Context) (net.Conn, error) {
 	d := tls.Dialer{Config: p.tls.Clone(), NetDialer: &net.Dialer{Timeout: handshakeTime}}
 	d.Config.NextProtos = []string{service}

@@ -47,7 +47,7 @@ func (c *Client) Conn(ctx context.Context) (*Conn, error) {
 	began := time.Now()
 	nc, err := c.dial(ctx)
 	if err != nil {
-		// Callers must not each wait for a timeout, one after the other. One that gives up says nothing about the peer.
+		// Callers must not each wait for a timeout, one after the other. A cancelled dial says nothing about the peer.
 		if !errors.Is(ctx.Err(), context.Canceled) {
 			c.failed, c.retry = err, time.Now().Add(time.Since(began))
 		}

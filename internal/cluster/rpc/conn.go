@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// pingEvery is the longest that an end writes nothing.
+	// pingEvery is the longest time for which an end writes nothing.
 	pingEvery  = 400 * time.Millisecond
 	maxSilence = 1500 * time.Millisecond
 )
@@ -86,7 +86,7 @@ func (c *Conn) fail(err error) {
 	c.cancel(errs.Wrap(errs.Unavailable, &cause{text: err.Error(), is: []error{ErrBroken}}, "the connection to another server node was lost; try again"))
 }
 
-// impatient fails a read that gets no bytes for maxSilence.
+// impatient is a reader that fails if no bytes arrive for maxSilence.
 type impatient struct{ nc net.Conn }
 
 func (r impatient) Read(p []byte) (int, error) {

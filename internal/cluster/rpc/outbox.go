@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	highWater  = 1 << 20          // unsent bytes at which senders that can wait do so
+	highWater  = 1 << 20          // unsent bytes at which the senders that can wait are blocked
 	maxBacklog = 64 << 20         // unsent bytes from senders that cannot wait
 	maxStall   = 10 * time.Second // for one write to a peer that pings but does not read
 )

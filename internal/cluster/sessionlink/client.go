@@ -19,9 +19,9 @@ import (
 
 const retryPause = 25 * time.Millisecond
 
-// A ClientConfig is what a Client is made of. All fields are required.
+// A ClientConfig configures a Client. All fields are required.
 type ClientConfig struct {
-	// Engine serves all that neither publishes nor needs a session.
+	// Engine serves all calls that neither publish nor need a session.
 	Engine engine.Store
 	Groups int
 	// GroupOf returns the group of a partition, from 0.
@@ -164,7 +164,7 @@ func (c *Client) SetStopping(stopping bool) {
 	}
 }
 
-// sheddingTime outlasts the disconnecting of some clients, and the closing of their sessions.
+// sheddingTime is longer than it takes to disconnect some clients and to close their sessions.
 const sheddingTime = 10 * time.Second
 
 // NoteShedding has the effect of SetStopping for a while, in which this node sends only some clients away.

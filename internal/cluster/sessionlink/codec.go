@@ -12,8 +12,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// What every message passes through is encoded by hand, because CBOR would cost as much as all the
-// rest of its way. Rare requests carry CBOR.
+// The frames that every message needs are encoded by hand, because CBOR would cost as much as all the
+// rest of the message's processing. Rare requests carry CBOR.
 
 var errMalformed = errors.New("a frame between server nodes is malformed")
 

@@ -10,11 +10,11 @@
 // or what was delivered to them: that would cost a commit for each message. The node with the connection knows all that,
 // and gives it to each new leader. This is how clients of Chubby or NFSv4 reclaim their locks during a grace period.
 //
-// A node may resume a session only if it has missed nothing. That is what its token says: a random number, which the Host
-// commits to the store when the node first attaches. The nodes with tokens are like Kafka's in-sync replicas. The leader
-// waits for each of them, and to go on without one it must first expel it, by committing the removal of its token. A node that
-// attaches and gets another token than it had disconnects its clients of that group. Timeouts decide only when to expel,
-// so a wrong one ends connections and their clean sessions, but leaves no gap in a session that goes on.
+// A node may resume a session only if it has missed nothing. Its token proves that. The token is a random number, which the Host
+// commits to the store when the node first attaches. The nodes with tokens are like Kafka's in-sync replicas. The leader waits
+// for each of them. To continue without one, it must first expel that node, by committing the removal of its token. If a node
+// attaches and gets a different token than before, it disconnects its clients of that group. Timeouts decide only when to expel,
+// so a wrong timeout ends connections and their clean sessions, but leaves no gap in a session that continues.
 //
 // # Invariants
 //
@@ -51,12 +51,12 @@
 //	A, B → leader 2  confirm; A drops it as a duplicate, and B delivers it
 //	leader 2 → P     answers request 7, and the client gets its PUBACK
 //
-// If B stays away, leader 2 expels it (5) and goes on. When B returns it gets a new token, and disconnects its
-// subscriber, which so sees the end of its session instead of a gap.
+// If B stays away, leader 2 expels it (5) and continues. When B returns, it gets a new token and disconnects its
+// subscriber, which therefore sees the end of its session instead of a gap.
 //
 // # Why there is package remoteengine too
 //
 // The server's own consumers must see each broken link, because they report the messages with QoS 0 that it may have
 // lost. They also have queues, so no publisher should wait for them. They use remoteengine, which has no tokens and repeats
-// nothing. So does a Client for all that neither publishes nor needs a session.
+// nothing. A Client also uses it for all calls that neither publish nor need a session.
 package sessionlink

@@ -45,7 +45,7 @@ type group struct {
 	downSince time.Time     // zero: there is a link
 	loaded    uint64        // the highest ClientConfig.Loaded since then
 	loadedAt  time.Time     // when that last grew
-	failure   error         // of the latest attempt to get one
+	failure   error         // of the latest attempt to get a link
 	failures  int           // counts the attempts that failed
 	changed   chan struct{} // closed and replaced after each attempt
 }
@@ -133,8 +133,8 @@ func (g *group) attach(now attachment) *stream {
 	return current
 }
 
-// resume writes to a new stream all that its Host must know, and then the open requests again.
-// It returns those that must not be repeated. mu is held.
+// resume writes the state that the Host needs to a new stream, and then repeats the open requests.
+// It returns the requests that must not be repeated. mu is held.
 func (g *group) resume(old *stream) (dropped []*request) {
 	g.inbox.failOver()
 	for org, limits := range g.limits {
@@ -208,8 +208,8 @@ func (g *group) isStalled() bool {
 	return !since.IsZero() && g.outOfPatience(since)
 }
 
-// outOfPatience reports whether a wait that began at some time should end. It goes on while a new leader
-// gets further with loading the group. One that fails and starts again does not get further.
+// outOfPatience reports whether a wait that started at began has timed out. The wait is extended while a new leader
+// makes progress in loading the group. A leader that fails and starts again does not count as making progress.
 func (g *group) outOfPatience(began time.Time) bool {
 	loaded := g.cfg.Loaded(g.number)
 	g.mu.Lock()

@@ -19,16 +19,16 @@ type held struct {
 	holder  *holder
 	tenant  *tenant
 	handle  uint64
-	claim   engine.Claim  // its Sink is this
+	claim   engine.Claim  // its Sink is this held
 	resumed chan struct{} // closed when its resumption is done; nil: it is of a new connection
 
 	waking atomic.Bool // the node has been woken, and has not read since
-	lost   atomic.Bool // the node has been told so, or has closed it
+	lost   atomic.Bool // the node has been told that the session is lost, or has closed it
 	ended  atomic.Bool // by the engine, because its queue was full
 
 	telling sync.Once // see tellLost
 
-	// Of the tenant's worker.
+	// Owned by the tenant's worker.
 	busy    chan struct{}  // closed when its latest request that may block is done; nil: there was none
 	message engine.Message // the latest that it has published
 
@@ -71,8 +71,8 @@ func (s *held) Lost(why error) {
 	host.spawn(s.abandon)
 }
 
-// tellLost tells the node, once. No other node gets the session until this one has confirmed that.
-// A second caller waits for the first, or it could look for the confirmation before one is due.
+// tellLost tells the node, once, that the session is lost. No other node gets the session until this one has confirmed that.
+// A second caller waits for the first, or it could check for the confirmation before one is outstanding.
 func (s *held) tellLost(why error) {
 	s.telling.Do(func() {
 		if s.lost.Swap(true) || s.holder.host.ctx.Err() != nil {
@@ -119,14 +119,14 @@ func (s *held) take() (engine.Claimed, error) {
 	return found, nil
 }
 
-// hasJustGrown reports whether partitions were added a moment ago. A node holds a client's DISCONNECT back then, behind
-// the messages that wait for the pause. So the client's next connection may find the former one, whose will is not due.
+// hasJustGrown reports whether partitions were added a moment ago. At that time, a node holds a client's DISCONNECT back behind the
+// messages that wait for the pause to end. So the client's next connection may find the former one, whose will is not due.
 func hasJustGrown(layout engine.Layout) bool {
 	return layout.Grown() && time.Since(time.UnixMilli(int64(layout.Version))) < time.Minute
 }
 
-// takeOver makes s the holder of its session, once no other node can believe that it has it (invariant 3).
-// It reports whether that has ended a connection on another node. With grace, the former one's will has a grace period.
+// takeOver makes s the holder of its session, once no other node can believe that it holds the session (invariant 3). It reports
+// whether that has ended a connection on another node. If grace is set, the former connection's will has a grace period.
 func (s *held) takeOver(grace bool) (endedElsewhere bool, _ error) {
 	for {
 		other, err := s.tenant.enter(s, true)
@@ -213,7 +213,7 @@ func (s *held) reclaim(r resumption) error {
 	return err
 }
 
-// insist repeats what fails for want of a key. The node that has the keys may have failed with the previous leader.
+// insist repeats a call that fails because a key is unavailable. The node that has the keys may have failed with the previous leader.
 func (h *Host) insist(do func() error) error {
 	for {
 		err := do()
@@ -224,7 +224,7 @@ func (h *Host) insist(do func() error) error {
 	}
 }
 
-// restorePlace reads what the node has read, so that it can acknowledge it, and removes what it has acknowledged already.
+// restorePlace re-reads the entries that the node has read, so that the node can acknowledge them, and removes those already acknowledged.
 func restorePlace(ctx context.Context, session engine.Session, r resumption) error {
 	slices.Sort(r.Open)
 	for after := engine.Offset(0); after < r.Read; {
@@ -254,7 +254,7 @@ func (s *held) abandonWith(grace bool) {
 	s.tenant.leave(s)
 }
 
-// letGo closes the session and sees to its will. Only the first call counts, and later ones wait for it.
+// letGo closes the session and handles its will. Only the first call has an effect, and later ones wait for it.
 func (s *held) letGo(c engine.Close) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -263,7 +263,7 @@ func (s *held) letGo(c engine.Close) error {
 	}
 	s.closed = true
 	if c.Refused && s.replacedWill {
-		// Wills puts the earlier will back if it has it. Around an election it may not, and then this one must stand for it.
+		// Wills restores the earlier will if it has it. Around an election it may not, and then this will must be kept in its place.
 		c.KeepWill, c.Cut = true, true
 	}
 	host, err := s.holder.host, engine.ErrLost

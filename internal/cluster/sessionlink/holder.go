@@ -205,7 +205,7 @@ func (n *holder) add(handle uint64, c engine.Claim) (*held, error) {
 	return s, nil
 }
 
-// answer sends the outcome of a request, unless the next leader has to.
+// answer sends the outcome of a request, unless that is left to the next leader.
 func (n *holder) answer(number uint64, result []byte, err error) {
 	if !n.host.failed(err) {
 		n.stream.write(answerFrame(number, result, err), false)

@@ -28,7 +28,7 @@ const (
 	attachTime = 5 * time.Second
 
 	watchEvery = 50 * time.Millisecond
-	// watchLinkedEvery takes its place while all nodes have links. It is less than awaitedTime.
+	// watchLinkedEvery replaces watchEvery while all nodes have links. It is less than awaitedTime.
 	watchLinkedEvery = 400 * time.Millisecond
 )
 
@@ -44,7 +44,7 @@ type Store interface {
 	Matching(*engine.Message) []engine.SessionID
 	// EndResuming says that the sessions which nobody has claimed so far have no connection.
 	EndResuming(context.Context) error
-	// SetElsewhere tells it what the partitions in other groups use.
+	// SetElsewhere tells the engine the usage of the partitions in other groups.
 	SetElsewhere(map[auth.OrgID]engine.Usage)
 }
 
@@ -60,7 +60,7 @@ type Wills interface {
 	Waiting(org auth.OrgID, partition int) int64
 }
 
-// A HostConfig is what a Host is made of. All fields are required.
+// A HostConfig configures a Host. All fields are required.
 type HostConfig struct {
 	Store Store
 	Wills Wills
@@ -83,8 +83,8 @@ type Host struct {
 	open        chan struct{} // closed when every node has sent its first round, or is expelled
 	resumed     chan struct{} // closed after their last rounds
 	recalled    sync.Map      // until then, the needs that all nodes were asked for
-	spareTurn   chan struct{} // holds one during a round that no request needs
-	transitions chan struct{} // holds one for each
+	spareTurn   chan struct{} // a semaphore that is held during a round that no request needs
+	transitions chan struct{} // a semaphore with one entry for each running transition
 	numbers     atomic.Uint64 // of the publications that come from no Client
 	tenants     sync.Map      // auth.OrgID → *tenant
 	waiting     sync.Map      // the *tenant values that have waiters
@@ -159,7 +159,7 @@ func (h *Host) spawnTransition(fn func()) {
 	})
 }
 
-// failed stops the Host if err says that the engine has. The Clients are not told: they ask the next leader.
+// failed stops the Host if err says that the engine has stopped. The Clients are not told: they ask the next leader.
 func (h *Host) failed(err error) bool {
 	if engine.InDoubt(err) {
 		h.stop()
@@ -247,7 +247,7 @@ func (h *Host) attach(node uint64, before attachment) (*holder, error) {
 	old := h.holders[node]
 	h.mu.Unlock()
 	if old != nil {
-		// A Client that has been with another leader meanwhile cannot go on where it was here.
+		// A Client that has meanwhile been attached to another leader cannot continue its stream here.
 		inStep := before.Host == h.id || old.stream.received.Load() == 0
 		if old.token == before.Token && inStep && old.ctx.Err() == nil {
 			return old, nil

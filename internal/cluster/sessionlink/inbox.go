@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// An inbox is what a Client knows of the messages that are delivered to it without a queue.
+// An inbox tracks the messages that are delivered to a Client without a queue.
 type inbox struct {
 	message engine.Message // the latest
 	origin  engine.Origin
@@ -55,7 +55,7 @@ func (in *inbox) forgetSettled() {
 	}
 }
 
-// isNew notes that the latest message goes to a session, and reports false if it has had it.
+// isNew records that the latest message goes to a session, and reports false if the session has already received it.
 func (in *inbox) isNew(handle uint64) bool {
 	sender := in.origin.Sender
 	if sender == 0 || in.message.QoS == 0 {

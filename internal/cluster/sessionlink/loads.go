@@ -12,7 +12,7 @@ import (
 // So a fleet whose devices have their own logins adds nothing to the exchange.
 const minSharedCount = 2
 
-// otherPartitions is what a tenant has last heard of its organisation.
+// otherPartitions is a tenant's latest information about its organisation's other partitions.
 type otherPartitions struct {
 	total     int64 // connections in other groups
 	byType    map[string]int64

@@ -18,10 +18,10 @@ const (
 	noteChunk  rpc.Notice[chunk]                  = "chunk"
 )
 
-// An attachment is what a Client has had so far, or in the answer what it has now.
+// An attachment is the token and the Host that a Client had so far or, in the answer, has now.
 type attachment struct {
-	Token uint64 // of the node; another one means that its sessions are lost
-	Host  uint64 // random; another one means that the leader has changed
+	Token uint64 // of the node; a different value means that its sessions are lost
+	Host  uint64 // random; a different value means that the leader has changed
 	// MayDefer lets the Client defer sessions. Hosts of earlier releases need all in the first round.
 	MayDefer bool `cbor:",omitempty"`
 }
@@ -74,7 +74,7 @@ type (
 		Org     auth.OrgID       `cbor:",omitempty"`
 		Topic   topic.Name       `cbor:",omitzero"`
 	}
-	// A resumption has what a new leader cannot find in its store.
+	// A resumption holds the session state that a new leader cannot find in its store.
 	resumption struct {
 		Claim         engine.Claim
 		Persistent    bool
@@ -86,7 +86,7 @@ type (
 	}
 )
 
-// lostBy returns an error by which a session is lost and the outcome of its requests is in doubt.
+// lostBy returns an error which means that a session is lost and that the outcome of its requests is in doubt.
 func lostBy(why string) error {
 	return errs.Wrap(errs.Unavailable, fmt.Errorf("%w (%w)", engine.ErrClosed, engine.ErrLost), why)
 }

@@ -12,7 +12,7 @@ import (
 
 // This file is the Host's side of the rounds in resume.go.
 
-// A round is what a Host has received up to a kindResumed.
+// A round holds the frames that a Host has received up to a kindResumed.
 type round struct {
 	sessions []*held
 	last     bool
@@ -159,7 +159,7 @@ func (h *Host) recallSubscribers(m *engine.Message) error {
 	return h.recallAll(needs)
 }
 
-// recallFor asks at once for what several requests need. Otherwise each would wait for a round of its own.
+// recallFor recalls the sessions that several requests need in one step. Otherwise each would wait for its own round.
 func (h *Host) recallFor(jobs []job) {
 	if isClosed(h.resumed) {
 		return
@@ -177,7 +177,7 @@ func (h *Host) recallFor(jobs []job) {
 	_ = h.recallAll(needs) // each publication finds out for itself
 }
 
-// addNeeds adds what the nodes must still be asked for before a message is published.
+// addNeeds adds the needs that must still be recalled from the nodes before a message is published.
 func (h *Host) addNeeds(needs map[need]struct{}, m *engine.Message) {
 	add := func(n need) {
 		if _, asked := h.recalled.Load(n); !asked {

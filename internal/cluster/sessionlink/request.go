@@ -22,7 +22,7 @@ type request struct {
 	done  func(error) // may be nil
 }
 
-// finish tells the outcome. The group's lock is not held.
+// finish reports the outcome. The group's lock is not held.
 func (r *request) finish(err error) {
 	if r.window != nil {
 		r.window.Give(costOf(r.body))
@@ -32,7 +32,7 @@ func (r *request) finish(err error) {
 	}
 }
 
-// requests are those without an answer, by number.
+// requests holds the unanswered requests, by number.
 type requests struct {
 	first uint64     // the lowest number that may be open
 	open  []*request // from first on; nil: answered

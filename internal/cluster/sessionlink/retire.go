@@ -29,8 +29,8 @@ func (h *Host) serveJobs(jobs []job) {
 }
 
 // Retire prepares a planned Close. It stops carrying out requests, and waits until the nodes have all
-// deliveries and answers so far, or ctx ends. A publication with QoS 0 is answered at once, so the
-// nodes then know that they can give the next leader those without an answer.
+// deliveries and answers so far, or ctx ends. A publication with QoS 0 is answered at once, so the nodes
+// then know that they can send their unanswered QoS 0 publications to the next leader.
 func (h *Host) Retire(ctx context.Context) {
 	h.retiring.Store(true)
 	for h.serving.Load() > 0 {

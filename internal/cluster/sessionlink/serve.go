@@ -184,7 +184,7 @@ func (s *held) unsubscribe(session engine.Session, f frame) ([]byte, error) {
 	return rpc.Marshal(existed)
 }
 
-// read stops at chunkSize, because messages may be large. Its result begins with 1 then, and otherwise with 0.
+// read stops at chunkSize, because messages may be large. Its result begins with 1 if it stopped there, and otherwise with 0.
 func (s *held) read(session engine.Session, f frame) ([]byte, error) {
 	d := decoder{rest: f.body}
 	after, count := engine.Offset(d.number()), d.number()
@@ -222,7 +222,7 @@ func (s *held) read(session engine.Session, f frame) ([]byte, error) {
 	return result, nil
 }
 
-// close answers before the session is free for another node, and that waits for the confirmation.
+// close answers before it frees the session, and another node that claims the session waits until the answer is confirmed.
 // So two nodes never ask a new leader for the same session.
 func (s *held) close(f frame) {
 	c, err := rpc.Unmarshal[engine.Close](f.body)

@@ -148,7 +148,7 @@ func (s *session) Unsubscribe(ctx context.Context, f topic.Filter, group string)
 	})
 }
 
-// SetRecipient implements engine.Session. A leader up to cluster.versionRegions goes on without, and the next one is told.
+// SetRecipient implements engine.Session. A leader up to cluster.versionRegions works without the recipient, and the next leader gets it.
 func (s *session) SetRecipient(ctx context.Context, r engine.Recipient) error {
 	body, err := rpc.Marshal(r)
 	if err != nil {

@@ -87,8 +87,8 @@ func (s *stream) wasTransmitted(number uint64) bool {
 	return number <= s.transmitted
 }
 
-// send writes to a link until that or ctx ends. It begins with all that is not confirmed.
-// stopping says whether this end is stopping.
+// send writes to a link until the link or ctx ends. It begins with all unconfirmed chunks.
+// stopping reports whether this end is stopping.
 func (s *stream) send(ctx context.Context, link *rpc.Conn, stopping func() bool) error {
 	s.sending.Lock()
 	defer s.sending.Unlock()

@@ -98,8 +98,8 @@ func (t *tenant) startResumptions() {
 	}
 }
 
-// enter makes s the holder of its session, or returns the one that is. With limited, it refuses a
-// connection that would be one too many.
+// enter makes s the holder of its session, or returns the current holder. If limited is set, it
+// refuses a connection that would exceed a limit.
 func (t *tenant) enter(s *held, limited bool) (other *held, _ error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -163,7 +163,7 @@ func (t *tenant) count(s *held, n int64) {
 	}
 }
 
-// confirmations are the frames of an organisation that the nodes must have before anybody is told of a success.
+// confirmations tracks the frames of an organisation that the nodes must confirm before any success is reported.
 type confirmations struct {
 	mu      sync.Mutex // guards the fields below
 	marks   []mark     // at most one for each holder; replaced, never changed
@@ -187,7 +187,7 @@ type waiter struct {
 	told  listener
 }
 
-// A listener hears nil, or that the Host has stopped.
+// A listener is called with nil, or with an error if the Host has stopped.
 type listener interface{ confirmed(error) }
 
 // listenerFunc makes a listener of a function.
@@ -199,7 +199,7 @@ func (w waiter) ready() bool {
 	return !slices.ContainsFunc(w.marks, func(m mark) bool { return m.holder != w.own && !m.met() })
 }
 
-// mark has later waiters wait for a chunk.
+// mark makes later waiters wait for a chunk.
 func (t *tenant) mark(n *holder, chunk uint64) {
 	c := &t.confirmations
 	c.mu.Lock()

@@ -61,7 +61,7 @@ func (st *stream) store(data []byte) {
 	st.in.Write(data)
 }
 
-// read waits for data, and has take remove some of it from st.in.
+// read waits for data, and calls take to remove some of it from st.in.
 func (st *stream) read(take func()) (int, error) {
 	st.s.mu.Lock()
 	defer st.s.mu.Unlock()
@@ -146,7 +146,7 @@ func (st *stream) SetDeadline(t time.Time) error {
 
 func (st *stream) SetReadDeadline(t time.Time) error { return st.change(func() { st.readBy = t }) }
 
-// SetWriteDeadline lets the reader sleep: the broker calls it for every write.
+// SetWriteDeadline does not wake the reader unless a writer waits, because the broker calls it for every write.
 func (st *stream) SetWriteDeadline(t time.Time) error {
 	st.s.mu.Lock()
 	defer st.s.mu.Unlock()

@@ -44,7 +44,7 @@ type Session struct {
 	sending bool       // somebody sends pending, or will
 	pending []byte
 	spare   []byte  // the buffer that pending was before
-	tail    *stream // whose data frame ends pending, and may grow; nil: nobody's
+	tail    *stream // the stream whose data frame is last in pending, and may grow; nil: none
 	tailAt  int
 	crowded []*stream // wait for room in pending
 	streams map[uint64]*stream

@@ -21,7 +21,7 @@ type Host struct {
 	draining bool
 }
 
-// hosted is what a Host knows of a worker.
+// hosted is a Host's record of a worker.
 type hosted struct {
 	link     *rpc.Conn
 	stop     context.CancelCauseFunc

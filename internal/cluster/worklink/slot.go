@@ -27,14 +27,14 @@ type Config struct {
 	// Dial reaches the partition's leader. If it is nil, Local runs in this process.
 	Dial  Dial
 	Local Worker
-	// Bind, if set, adds control's handlers before each start. It may return a fence, which is called when none
-	// of them runs any more, and which returns when that worker can store nothing more.
+	// Bind, if set, adds control's handlers before each start. It may return a fence. The fence is called when none
+	// of the handlers runs any more, and returns when that worker can no longer store anything.
 	Bind func(*Mux) (fence func())
 	// Lost, if set, is called when a worker has lost its session or its link, and Start is due. It must not block.
 	Lost func()
 }
 
-// A Slot has at most one worker at a time. One goroutine at a time may start or stop that, and any may call it.
+// A Slot has at most one worker at a time. Only one goroutine at a time may start or stop the worker, but any may call it.
 type Slot struct {
 	Config // must not be changed
 
@@ -65,7 +65,7 @@ func NewSlot(c Config) *Slot {
 	return s
 }
 
-// Worker returns the Peer through which control calls the worker. One in this process answers while it is stopped too.
+// Worker returns the Peer through which control calls the worker. A worker in this process also answers while it is stopped.
 func (s *Slot) Worker() Peer {
 	if s.Dial == nil {
 		return s.local.Peer()
@@ -204,7 +204,7 @@ func (s *Slot) Keep(ctx context.Context, report func(error)) {
 // Configure gives new settings to the worker on a leader, while Keep runs. It returns when no worker can use the old ones.
 //
 // The handlers from Config.Bind must already answer with the new settings. A worker that starts later gets them there.
-// An earlier one takes them through m before ctx ends, or else it is fenced.
+// A worker that started earlier accepts them through m before ctx ends, or else it is fenced.
 func Configure[Settings, Out any](ctx context.Context, s *Slot, m Method[Settings, Out], settings Settings) {
 	r := s.latest.Load()
 	if r == nil {

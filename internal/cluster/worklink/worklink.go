@@ -57,13 +57,13 @@ const (
 	noticeStop  rpc.Notice[bool]                = "worker.stop" // true: abort
 )
 
-// A Worker consumes the messages of a partition. One on a leader is started once. One in control's
+// A Worker consumes the messages of a partition. A Worker on a leader is started once. A Worker in control's
 // process is started again after Finish, so it can keep messages in memory from one session to the next.
 type Worker interface {
 	// Handle adds the methods that control may call. It is called once, before Start.
 	Handle(*Mux)
 	// Start gets the settings from control, claims the session and begins the work. ctx may end before Finish is called.
-	// The worker is replaced when lost is closed. One that recovers by itself returns nil.
+	// The worker is replaced when lost is closed. A worker that recovers by itself returns a nil channel.
 	Start(ctx context.Context, control Peer) (lost <-chan struct{}, err error)
 	// Finish stops the work and saves what is left. With abort, it interrupts a write that is under way.
 	// It can still call control, unless the link has broken.
