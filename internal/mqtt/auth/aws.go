@@ -8,8 +8,8 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
-// AWS says what a client is served below $aws/, in an organisation that uses AWS IoT's topics.
-// All else there is refused, whatever the client's rules allow. With a nil *AWS, those are ordinary topics.
+// AWS describes the services below $aws/ that a client gets, in an organisation that uses AWS IoT's topics.
+// All other topics there are refused, whatever the client's rules allow. With a nil *AWS, they are ordinary topics.
 type AWS struct {
 	Things  bool           // shadows and jobs are served
 	Ingest  []topic.Filter // the topics of basic ingest that are served
@@ -59,7 +59,7 @@ func overlapsAny(f topic.Filter, lists ...[]topic.Filter) bool {
 	return slices.ContainsFunc(lists, func(list []topic.Filter) bool { return slices.ContainsFunc(list, f.Overlaps) })
 }
 
-// checkPublish refuses a topic below $aws/ that nothing would take.
+// checkPublish refuses a topic below $aws/ that no service would handle.
 func (a *AWS) checkPublish(n topic.Name) error {
 	switch {
 	case a == nil || !IsAWS(n.String()):
@@ -106,8 +106,8 @@ func (g *Grant) AWSRejection(request string) (topic.Name, bool) {
 	return n, err == nil && g.aws.isRejection(n)
 }
 
-// SkipsSender reports whether the messages of a sender are not meant for this client. A device gets
-// those of its own shadow directly, and no rule gives it the desired values of another.
+// SkipsSender reports whether the messages of a sender are not meant for this client. A device gets the messages
+// of its own shadow directly, and no rule gives it the desired values of another device.
 func (g *Grant) SkipsSender(from Principal) bool {
 	return from.Kind == System && from.ID == ShadowService && (g.aws == nil || !g.aws.Backend)
 }

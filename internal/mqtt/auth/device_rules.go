@@ -12,8 +12,8 @@ import (
 // anyDevice stands for a device in the filters of DeviceRules.
 const anyDevice = "/type/+/id/+/"
 
-// DeviceRules allow the same for each of a set of devices in an iot-2 organisation: those of a gateway, or of some groups.
-// Written out, they would take kilobytes for each device. They count only where no ordinary rule matches.
+// DeviceRules give the same rights for each of a set of devices in an iot-2 organisation: those of a gateway, or of some groups.
+// As ordinary rules, they would need kilobytes for each device. They apply only where no ordinary rule matches.
 type DeviceRules struct {
 	Devices nameset.Union // as TYPE:ID
 	// Rules deny nothing, and have "/type/+/id/+/" after their first level.
@@ -29,7 +29,7 @@ func cutDevice(s string) (typ, id string, ok bool) {
 	typ, rest, _ = strings.Cut(rest, "/")
 	rest, hasID := strings.CutPrefix(rest, "id/")
 	id, _, _ = strings.Cut(rest, "/")
-	// An ID may have colons, so the type "a:b" with the ID "c" must not pass for the type "a" with "b:c".
+	// An ID may have colons, so the type "a:b" with the ID "c" must not be mistaken for the type "a" with "b:c".
 	return typ, id, hasType && hasID && !strings.Contains(typ, ":")
 }
 

@@ -20,7 +20,7 @@ func (g *Grant) Reception() *Reception {
 	return &Reception{Rules: g.ordinaryRules(Receive), PerDevice: g.perDevice, AWS: g.aws}
 }
 
-// Grant returns a grant that allows to receive what r does. It is good for nothing else.
+// Grant returns a grant with the same rights to receive as r. It must not be used for anything else.
 func (r *Reception) Grant() *Grant {
 	rules := slices.DeleteFunc(slices.Clone(r.Rules), func(rule Rule) bool { return rule.Action != Receive })
 	return NewGrant(Spec{Rules: rules, PerDevice: r.PerDevice, AWS: r.AWS})

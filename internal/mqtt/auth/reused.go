@@ -6,8 +6,8 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
-// Predates reports whether a queued or retained message is about a deleted device whose id one of
-// the client's devices has now. received is when the engine took it, or 0 if that is not recorded.
+// Predates reports whether a queued or retained message is about a deleted device whose id now belongs to
+// one of the client's devices. received is when the engine accepted the message, or 0 if that is not recorded.
 // A message that an earlier release has stored without a time is older than any reuse.
 func (g *Grant) Predates(n topic.Name, received int64) bool {
 	if len(g.reused) == 0 {

@@ -12,7 +12,7 @@ import (
 const maxFixedHeader = 5
 
 // A truncator passes a stream of packets on, and cuts the end off each PUBLISH that is too large.
-// What is no valid packet passes unchanged, for the decoder to refuse.
+// Bytes that are not a valid packet pass unchanged, for the decoder to refuse.
 type truncator struct {
 	in      *bufio.Reader
 	maxBody uint64

@@ -36,7 +36,7 @@ const (
 	maxDepth  = 16  // of declarations, of the messages in a payload, and of a field's path
 )
 
-// A Definition is what the owner of a device type sets. It has one of Layout, Files and DescriptorSet.
+// A Definition is a decoder as the owner of a device type configures it. It has one of Layout, Files and DescriptorSet.
 type Definition struct {
 	Layout        string            `json:"layout,omitempty"`
 	Files         map[string]string `json:"files,omitempty"`          // .proto files, by the names that import them
@@ -121,7 +121,7 @@ func New(def Definition) (*Decoder, error) {
 	return d, nil
 }
 
-// Load returns the Decoder that has a Text. If this version cannot compile it, each payload fails with the reason.
+// Load returns the Decoder for a result of Decoder.Text. If this version cannot compile it, each payload fails with the reason.
 func Load(text string) *Decoder {
 	digest := fmt.Sprintf("%x", sha256.Sum256([]byte(text)))
 	if d := Cached(digest); d != nil {
@@ -161,7 +161,7 @@ func (d *Decoder) Covers(event string) bool {
 	return len(d.Events) == 0 || slices.Contains(d.Events, event)
 }
 
-// CheckPreset refuses a decoder that could not work for a type with a preset, or with none.
+// CheckPreset refuses a decoder that could not work for a type with the given preset, which may be empty.
 func (d *Decoder) CheckPreset(preset string) error {
 	f, err := d.compiled()
 	if err != nil {
@@ -180,8 +180,8 @@ func (d *Decoder) CheckPreset(preset string) error {
 	return nil
 }
 
-// Decode returns the JSON for an event of a type with a preset, or with none. A JSON object that has no bytes
-// to decode is returned as it is, so that a type can send both.
+// Decode returns the JSON for an event of a type with the given preset, which may be empty. A JSON object that has
+// no bytes to decode is returned as it is, so that a type can send both binary and JSON payloads.
 func (d *Decoder) Decode(payload []byte, preset string) ([]byte, error) {
 	if e := d.envelopeFor(preset); e.field != "" {
 		return d.decodeInside(payload, e)
@@ -202,7 +202,7 @@ func (d *Decoder) Decode(payload []byte, preset string) ([]byte, error) {
 	return d.decodeBare(raw, 0)
 }
 
-// Try is Decode for a person's sample. In place of a JSON message, it also takes the bytes inside, and their port.
+// Try is Decode for a sample that a person supplies. In place of a JSON message, it also accepts the bytes inside, and their port.
 func (d *Decoder) Try(payload []byte, preset string, port int) ([]byte, error) {
 	field := d.envelopeFor(preset).field
 	if field != "" && !isObject(bytes.TrimSpace(payload)) {

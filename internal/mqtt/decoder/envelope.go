@@ -17,7 +17,7 @@ type envelope struct {
 	field, encoding, port string
 	// target is the path of the decoded object. Without one, its fields join those of the message.
 	target string
-	// key is the path of what a network server adds if it could not decrypt the bytes.
+	// key is the path of the field that a network server adds if it could not decrypt the bytes.
 	key string
 }
 
@@ -27,7 +27,7 @@ var uplinks = map[string]envelope{
 	"things-stack": {"uplink_message.frm_payload", Base64, "uplink_message.f_port", "uplink_message.decoded_payload", "uplink_message.app_s_key"},
 }
 
-// Suits reports whether a type with a preset, or with none, can have a decoder.
+// Suits reports whether a type with the given preset, which may be empty, can have a decoder.
 func Suits(preset string) bool { return preset == "" || uplinks[preset].field != "" }
 
 func (d *Decoder) envelopeFor(preset string) envelope {
@@ -112,7 +112,7 @@ func (d *Decoder) Inside(payload []byte, preset string) (raw []byte, port int, f
 // undecodedNames are the fields of a codec that only passes the bytes on.
 var undecodedNames = []string{"bytes", "raw", "hex", "payload", "data", "port", "fport", "fPort", "error", "errors", "warnings"}
 
-// isAnotherModel reports whether a network server's codec has found values, and the decoder none of those names.
+// isAnotherModel reports whether a network server's codec has found values, and the decoder has found none with the same names.
 func isAnotherModel(codec, decoded map[string]any) bool {
 	hasValues := false
 	for name := range codec {

@@ -75,7 +75,7 @@ func (w *jsonWriter) object(m protoreflect.Message) error {
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
 		f := fields.Get(i)
-		// A field without presence is not sent when it is zero, so there its absence is a reading. But no event is from 1970.
+		// A field without presence is not sent when it is zero, so its absence is a reading of zero. A time is the exception: no event is from 1970.
 		isTime := isTop && (f.Name() == "ts" || f.Name() == "time" || f.Name() == "timestamp")
 		if (f.HasPresence() || isTime) && !m.Has(f) {
 			if f.Cardinality() == protoreflect.Required {
@@ -93,7 +93,7 @@ func (w *jsonWriter) object(m protoreflect.Message) error {
 	return w.checkLimit()
 }
 
-// checkWireTypes refuses a declared field that was sent as another type. The library takes it for unknown, and it would read as zero.
+// checkWireTypes refuses a declared field that was sent as another type. The library treats it as unknown, so it would read as zero.
 func checkWireTypes(m protoreflect.Message) error {
 	for rest := m.GetUnknown(); len(rest) > 0; {
 		number, _, size := protowire.ConsumeField(rest)

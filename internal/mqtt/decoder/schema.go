@@ -82,7 +82,7 @@ func appendMessages(all []protoreflect.MessageDescriptor, list protoreflect.Mess
 	return all
 }
 
-// findMessage returns the message with a full name, or the only one whose name ends so.
+// findMessage returns the message with the given full name, or the only one whose name ends with it.
 func findMessage(all []protoreflect.MessageDescriptor, name string) (protoreflect.MessageDescriptor, error) {
 	var found []protoreflect.MessageDescriptor
 	var names []string
@@ -152,7 +152,7 @@ func compileFiles(sources map[string]string) ([]protoreflect.FileDescriptor, err
 
 var newerEdition = regexp.MustCompile(`\bedition\s*=\s*["']20(?:2[4-9]|[3-9]\d)["']`)
 
-// addWithImports adds a file to a set, with those that it imports. The compiler has more of Protobuf's own than the registry.
+// addWithImports adds a file and its imports to a set. The compiler has more of Protobuf's built-in files than the registry does.
 func addWithImports(set *descriptorpb.FileDescriptorSet, file protoreflect.FileDescriptor) {
 	if slices.ContainsFunc(set.File, func(f *descriptorpb.FileDescriptorProto) bool { return f.GetName() == file.Path() }) {
 		return

@@ -68,7 +68,7 @@ func (p *Packer) Pack(packets []byte, maxPacket uint32) []byte {
 }
 
 // packRun returns the envelope of a run, or the run itself if the envelope would exceed limit.
-// One that saves nothing is still sent, because it fills the dictionary.
+// An envelope that saves no bytes is still sent, because it fills the dictionary.
 func (p *Packer) packRun(run []byte, limit int) []byte {
 	var stream bytes.Buffer
 	if p.writer == nil {

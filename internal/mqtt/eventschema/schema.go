@@ -31,17 +31,17 @@ const (
 	bytesPerValue = 100
 )
 
-// ErrInvalid is within the error for an event that is refused.
+// ErrInvalid is wrapped by the error for an event that is refused.
 var ErrInvalid = errors.New("invalid event")
 
-// A Definition is what the owner of a device type sets.
+// A Definition is a schema as the owner of a device type configures it.
 type Definition struct {
 	Text   string   `json:"text"`             // the JSON Schema
 	Refuse bool     `json:"refuse,omitempty"` // otherwise an invalid event is accepted and reported
 	Events []string `json:"events,omitempty"` // the names of the events that it is for; none: all
 }
 
-// What becomes of an invalid event, in the words of the API.
+// The ways to handle an invalid event, as the API names them.
 const (
 	Report = "report"
 	Refuse = "refuse"
@@ -67,7 +67,7 @@ func (d Definition) Check() error {
 	return err
 }
 
-// Warnings names what is valid in d, but likely a mistake.
+// Warnings describes the parts of d that are valid, but likely a mistake.
 func (d Definition) Warnings() []string {
 	s, err := safeschema.Parse(d.Text)
 	if err != nil {
@@ -146,7 +146,7 @@ func findProblem(s *safeschema.Schema, payload []byte) string {
 	return ""
 }
 
-// describe words one of the mismatches in e.
+// describe returns the text for one of the mismatches in e.
 func describe(e *jsonschema.ValidationError) string {
 	place := "/" + strings.Join(e.InstanceLocation, "/")
 	if place == "/" {

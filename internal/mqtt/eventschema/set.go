@@ -70,7 +70,7 @@ func NewSet(s Spec) (*Set, error) {
 	return set, err
 }
 
-// Digest returns that of the set's Spec.
+// Digest returns the digest of the set's Spec.
 func (s *Set) Digest() string { return s.digest }
 
 // For returns the schema for what is published on a topic of the organisation, or nil if there is none.

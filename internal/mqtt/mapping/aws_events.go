@@ -11,7 +11,7 @@ import (
 const (
 	ingestRoot = "$aws/rules/"
 	// Below reportRoot, the server publishes the reported values of each update that a shadow has accepted.
-	// The request itself cannot be the event: it may be rejected, have desired values, or be any type's.
+	// The request itself cannot be the event: it may be rejected, have desired values, or belong to any type.
 	reportRoot = "$aws/reports/"
 )
 
@@ -35,8 +35,8 @@ func (t template) asReports(typ string) template {
 	return reports
 }
 
-// ReportTopic returns the topic for what a device reports to a shadow, if its type takes that as
-// events. The classic shadow has the empty name.
+// ReportTopic returns the topic for the values that a device reports to a shadow, if its type treats them
+// as events. The classic shadow has the empty name.
 func (t *Table) ReportTopic(typ, id, shadow string) (topic.Name, bool) {
 	name, err := topic.ParseName(strings.TrimSuffix(reportRoot+typ+"/"+id+"/shadow/"+shadow, "/"))
 	if err != nil {
@@ -46,7 +46,7 @@ func (t *Table) ReportTopic(typ, id, shadow string) (topic.Name, bool) {
 	return name, ok
 }
 
-// AWS returns what is served below $aws/, or nil if no type uses those topics.
+// AWS returns the services below $aws/, or nil if no type uses those topics.
 func (t *Table) AWS() *auth.AWS {
 	if t == nil || len(t.shadowTypes)+len(t.ingest) == 0 {
 		return nil
@@ -57,7 +57,7 @@ func (t *Table) AWS() *auth.AWS {
 	return &auth.AWS{Things: len(t.shadowTypes) > 0, Ingest: t.ingest}
 }
 
-// AllFilters returns "#", and the filters for the events below $aws/, which that does not match.
+// AllFilters returns "#", and the filters for the events below $aws/, which "#" does not match.
 func (t *Table) AllFilters() []string {
 	if t.AWS() == nil {
 		return []string{"#"}

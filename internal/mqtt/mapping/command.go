@@ -16,8 +16,8 @@ type CommandTopic struct {
 // CommandTopics returns the topics on which a device can be sent a command, the preferred one first. There are
 // several if templates differ only in where the device stands. name is the device's name in topics.
 //
-// A template that ends in the command's name is preferred, then one with {command}. One without
-// either carries every command, but only if the type has no template with {command}.
+// A template that ends in the command's name is preferred, then one with {command}. A template with
+// neither carries every command, but only if the type has no template with {command}.
 func (t *Table) CommandTopics(typ, name, commandName string) (all []CommandTopic) {
 	var exact, general, unnamed []template
 	for _, x := range t.templatesOf(typ, Commands) {

@@ -40,7 +40,7 @@ func (m Mapping) DeviceID(name string) (string, bool) {
 	return strings.TrimLeft(readable+"-"+hex.EncodeToString(sum[:hashDigits/2]), "-"), true
 }
 
-// NameOf returns the name that a device has in topics. Registration keeps one that it has converted as the description.
+// NameOf returns the name that a device has in topics. If registration converted the name, the original is in the description.
 func (m Mapping) NameOf(id, description string) string {
 	if converted, ok := m.DeviceID(description); ok && m.ConvertIDs && converted == id {
 		return description
@@ -48,7 +48,7 @@ func (m Mapping) NameOf(id, description string) string {
 	return id
 }
 
-// isReversible reports whether the ID of a name tells its levels, and can stand in a URL.
+// isReversible reports whether the levels of a name can be recovered from its ID, and the ID can be used in a URL.
 func isReversible(name string) bool {
 	if !strings.Contains(name, "/") {
 		return name != "." && name != ".."

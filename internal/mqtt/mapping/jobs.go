@@ -11,7 +11,7 @@ import (
 // jobOperations end the topics of requests to AWS IoT's Jobs service. The + is a job's id.
 var jobOperations = []string{"get", "start-next", "+/get", "+/update"}
 
-// JobsPrefix returns what the topics of a thing's jobs begin with.
+// JobsPrefix returns the prefix of the topics of a thing's jobs.
 func JobsPrefix(thing string) string { return shadowRoot + thing + "/jobs/" }
 
 // JobRequest reads the topic of a request about jobs, if any type has them. The operation is the rest of the topic, such as "$next/get".
@@ -26,7 +26,7 @@ func (t *Table) JobRequest(name topic.Name) (thing, operation string, ok bool) {
 func jobRules(thing string) []auth.Rule {
 	all := topic.MustFilters(JobsPrefix(thing), "#")[0]
 	rules := []auth.Rule{{Action: auth.Subscribe, Filter: all}}
-	// Only answers: firmware that subscribes to all of them would take its own requests for some.
+	// Only answers: firmware that subscribes to all these topics would mistake its own requests for answers.
 	for _, f := range topic.MustFilters(JobsPrefix(thing), "notify", "notify-next", "+/accepted", "+/rejected", "+/+/+") {
 		rules = append(rules, auth.Rule{Action: auth.Receive, Filter: f})
 	}

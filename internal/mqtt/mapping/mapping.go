@@ -49,12 +49,12 @@ type Mapping struct {
 	// Online and Offline are the payloads on a presence topic, if they are not the usual words.
 	Online  string `json:"online,omitempty"`
 	Offline string `json:"offline,omitempty"`
-	// OfflineAfter, unless it is 0, lets silence decide that a device is offline, and not its connection.
+	// OfflineAfter, unless it is 0, is the silence after which a device is offline. Its connection then does not decide that.
 	OfflineAfter time.Duration `json:"offline_after_ns,omitempty"`
 	// TimeField is the path of an event's time, with dots, if it is not one of the usual fields.
 	TimeField string `json:"time_field,omitempty"`
 
-	// Register is up to how many devices the type may have for an unknown one to be registered.
+	// Register is the number of devices of the type up to which unknown devices are registered automatically.
 	Register int `json:"register,omitempty"`
 	// ConvertIDs makes IDs from names that are not valid ones. See DeviceID.
 	ConvertIDs bool `json:"convert_ids,omitempty"`
@@ -113,7 +113,7 @@ func (m Mapping) parse() (all []template, mistakes []error) {
 	return all, mistakes
 }
 
-// insertByPrecedence puts a template of devices before the first such one that covers it.
+// insertByPrecedence inserts a template of devices before the first other template of devices that covers it.
 // Replies come last, so that they take no topic from events.
 func insertByPrecedence(all []template, t template) []template {
 	if t.role == Replies {
@@ -163,8 +163,8 @@ func checkReplyOverlap(other, reply template) error {
 		other.role, safetext.Quote(other.text), safetext.Quote(example(other, reply)))
 }
 
-// isException reports whether a template may take some topics away from one of another role.
-// To give them to another device, it must be the more specific, and devices must not be confined.
+// isException reports whether a template may take some topics away from a template of another role.
+// To give them to another device, it must be the more specific of the two, and devices must not be confined.
 func isException(special, general template, confined bool) bool {
 	if !special.role.ofDevices() {
 		return true

@@ -46,7 +46,7 @@ var variants = map[string][]variant{
 	"chirpstack": {eventVariant("application/+/device/{device}/rx")},
 }
 
-// belowAnyPrefix has the filters that tell a preset's firmware below a prefix which no type has.
+// belowAnyPrefix has the filters that recognise a preset's firmware below a prefix which no type has.
 var belowAnyPrefix = map[string][]string{
 	"tasmota":     {"tele/+/+"},
 	"zigbee2mqtt": {"bridge/devices", "bridge/state"},
@@ -91,7 +91,7 @@ func nearMissesOf(typ string, m *Mapping) (all []NearMiss) {
 	return all
 }
 
-// NearMissFilters returns what to subscribe to for NearMiss.
+// NearMissFilters returns the filters to subscribe to for NearMiss.
 func (t *Table) NearMissFilters() (filters []string) {
 	if t == nil {
 		return nil

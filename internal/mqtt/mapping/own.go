@@ -61,8 +61,8 @@ func (t *Table) commonTopics(typ string) []topic.Filter {
 	return filters
 }
 
-// reachesOthers reports whether own, which is e for one device, has topics that are not
-// that device's. Check rules that out, except for ignore lists and presets' first levels.
+// reachesOthers reports whether own, the template of e for one device, has topics that do not belong
+// to that device. Check rules that out, except for ignore lists and presets' first levels.
 func (t *Table) reachesOthers(e entry, own template) bool {
 	return slices.ContainsFunc(t.entries, func(other entry) bool {
 		sameDevice := other.typ == e.typ && slices.Equal(other.deviceLevels(), e.deviceLevels())

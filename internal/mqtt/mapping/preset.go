@@ -18,7 +18,7 @@ type Preset struct {
 	// Signatures are filters, without the prefix, by which its devices are recognised.
 	Signatures []string
 	// Common are filters of whole topics on which the firmware cannot be kept from publishing.
-	// A confined device may do so, and its decoder must then believe nothing on them.
+	// A confined device may publish there, so its decoder must not trust any message on them.
 	Common []string
 	// Unprefixed are filters of metadata that the firmware publishes without its prefix, so that types share them.
 	Unprefixed []string
@@ -27,7 +27,7 @@ type Preset struct {
 	// Discovers says that devices announce their topics. The decoder then also sees
 	// every message that no template matches.
 	Discovers bool
-	// KeepsTopics is for a preset that a profile has without being asked. The history still
+	// KeepsTopics is for a preset that a profile has by default. The history still
 	// records its messages by topic too, and its retained messages always register devices.
 	KeepsTopics bool
 }

@@ -6,10 +6,10 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// Hemtjanst names the preset, and the type with it that every home organisation has.
+// Hemtjanst is the name of a preset, and of the type with that preset that every home organisation has.
 const Hemtjanst = "hemtjanst"
 
-// loRaSilence allows for a device that reports once a day. A network server's connection says nothing of it.
+// loRaSilence allows for a device that reports once a day. A network server's connection says nothing about the device.
 const loRaSilence = 25 * time.Hour
 
 // Presets are all presets. A type keeps the templates that it was created with.

@@ -79,7 +79,7 @@ func (t *Table) MatchState(name topic.Name) (Match, bool) {
 	return m, true
 }
 
-// StateFilters returns the filters of all topics of desired state, but for those of shadows. Do not modify them.
+// StateFilters returns the filters of all topics of desired state, except those of shadows. Do not modify them.
 func (t *Table) StateFilters() []topic.Filter {
 	switch {
 	case t == nil:
@@ -98,7 +98,7 @@ func (t *Table) ShadowTypes() []string {
 	return t.shadowTypes
 }
 
-// ShadowPrefix returns what the topics of a thing's shadow begin with.
+// ShadowPrefix returns the prefix of the topics of a thing's shadow.
 func ShadowPrefix(thing string) string { return shadowRoot + thing + "/shadow/" }
 
 // ShadowRequest reads the topic of a request to a shadow, if any type has shadows. The operation is

@@ -16,7 +16,7 @@ import (
 // MaxMapped is how many types of an organisation may have a mapping.
 const MaxMapped = 100
 
-// A Match is what a topic means.
+// A Match is the result of matching a topic against a template.
 type Match struct {
 	Type    string
 	Role    Role
@@ -44,7 +44,7 @@ func (m Match) EventName() string {
 type entry struct {
 	template
 	typ string
-	// yields is set if a preset's template begins with the device. It leaves other types their first levels.
+	// yields is set if a preset's template begins with the device. Such a template does not match the first levels of other types.
 	yields bool
 }
 
@@ -74,7 +74,7 @@ type Table struct {
 }
 
 // Watson is the table of every iot-2 organisation, whose topics name the type too.
-// One with decoders has a copy, so ask IsWatson instead of comparing.
+// An organisation with decoders has a copy, so call IsWatson instead of comparing.
 var Watson = &Table{watson: true}
 
 // NewTable returns the table of an organisation's types. It refuses mappings that are
@@ -187,7 +187,7 @@ func (t *Table) IsDevice(source string) bool {
 	return exists && auth.CheckDeviceID("", id) == nil
 }
 
-// Match returns what a topic means, and reports whether any template matches it.
+// Match returns the meaning of a topic, and reports whether any template matches it.
 func (t *Table) Match(name topic.Name) (Match, bool) {
 	switch {
 	case t == nil:
@@ -247,7 +247,7 @@ func matchWatson(name string) (Match, bool) {
 	return Match{Type: l[2], Role: Events, Device: l[4], Name: l[6], Format: l[8]}, true
 }
 
-// Filters returns what to subscribe to for all that the types send.
+// Filters returns the filters to subscribe to for everything that the types send.
 func (t *Table) Filters() []string {
 	if t.IsWatson() {
 		return t.EventFilters("+")
@@ -264,7 +264,7 @@ func (t *Table) Discovers() bool { return t != nil && t.discovers }
 // MetadataFilters returns the filters of the topics that describe devices.
 func (t *Table) MetadataFilters() []string { return t.filters("+", Metadata) }
 
-// EventFilters returns what to subscribe to for the events of a type or, with "+", of all.
+// EventFilters returns the filters to subscribe to for the events of a type or, with "+", of all types.
 func (t *Table) EventFilters(typ string) []string {
 	if t.IsWatson() {
 		return []string{"iot-2/type/" + typ + "/id/+/evt/+/fmt/+"}

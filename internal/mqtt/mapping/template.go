@@ -12,7 +12,7 @@ import (
 // maxTemplate is how many bytes a template may have.
 const maxTemplate = 200
 
-// A Role is what the topics of a template are for.
+// A Role is the purpose of a template's topics.
 type Role string
 
 // The roles. Their names appear in errors and in the API.
@@ -148,7 +148,7 @@ func (t template) deviceLevels() []int {
 // root returns the first level if it is fixed.
 func (t template) root() (string, bool) { return t.levels[0].text, !t.levels[0].wild }
 
-// read returns what the placeholders stand for in a topic that the filter matches.
+// read returns the values of the placeholders in a topic that the filter matches.
 func (t template) read(name string) Match {
 	m := Match{Role: t.role}
 	var lastFixed string

@@ -2,13 +2,13 @@ package quota
 
 import "fmt"
 
-// perDevice is what each registered device counts towards the defaults that grow with the fleet.
+// perDevice is the amount that each registered device counts towards the defaults that grow with the fleet.
 var perDevice = map[Limit]int64{OrgHistoryChannels: 50, OrgStateBytes: 4 * kib, OrgThings: 1, OrgOCSPCertificates: 2, OrgGroups: 1}
 
 // NearPercent is the share of a limit from which its owner is warned.
 const NearPercent = 80
 
-// Growth says what a limit's default rises to, or "" if that is fixed.
+// Growth describes how a limit's default grows, or returns "" if the default is fixed.
 func (l Limit) Growth() string {
 	switch {
 	case l == OrgHistoryBytes:
@@ -55,7 +55,7 @@ var fleetLimits = [...]Limit{
 	OrgHistoryChannels, OrgStateBytes, OrgThings, OrgOCSPCertificates, OrgGatewayDevices, OrgGroups,
 }
 
-// Near returns the limits on a fleet of which NearPercent or more is used.
+// Near returns the fleet limits that are used to NearPercent or more.
 func (s Limits) Near(used map[Limit]int64) []Limit {
 	var near []Limit
 	for _, l := range fleetLimits {

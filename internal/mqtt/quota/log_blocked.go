@@ -2,8 +2,8 @@ package quota
 
 import "maps"
 
-// WatchBlocked has fn told each time that an event with a FullOwner or DiskFull is added, also if it
-// was there before. It must return at once.
+// WatchBlocked calls fn each time that an event with a FullOwner or DiskFull is added, even if the log
+// already had it. fn must return at once.
 func (g *Log) WatchBlocked(fn func(Event)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

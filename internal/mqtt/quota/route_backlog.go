@@ -1,7 +1,7 @@
 package quota
 
-// MinBacklogShares is the least number of equal parts of org.queue and org.queue_bytes, of which a route's backlog may
-// hold one. A higher limit org.routes makes more parts, so that all backlogs together stay within those limits.
+// MinBacklogShares is the minimum number of equal parts into which org.queue and org.queue_bytes are divided. A route's backlog may
+// hold one part. A higher limit org.routes makes more parts, so that all backlogs together stay within those limits.
 const MinBacklogShares = 20
 
 // RouteBacklog returns how much the backlog of one route may hold.

@@ -1,4 +1,4 @@
-// Package replay tells the retained messages that a bridge sends again after it has connected from new ones.
+// Package replay distinguishes the retained messages that a bridge resends after connecting from new messages.
 //
 // MQTT does not mark them: both have the retain flag. But a replay equals the message that is already
 // retained, there is one for each topic, and all come in one burst, behind the bridge's backlog. So the
@@ -13,9 +13,9 @@ import (
 	"time"
 )
 
-// Property is the user property by which KeepMQ's own bridges name their replays. A client asks for it in
-// CONNECT, and the server agrees in CONNACK. The server then removes it from the client's messages, on which
-// its value is One, or a round trip time in milliseconds, to say that a burst begins.
+// Property is the user property by which KeepMQ's own bridges mark their replays. A client asks for it in
+// CONNECT, and the server agrees in CONNACK. The server then removes it from the client's messages. On a message,
+// its value is either One, or a round trip time in milliseconds, which says that a burst begins.
 const Property = "keepmq-replay"
 
 // One is the value of Property on a single message that is sent again.
@@ -75,7 +75,7 @@ func (b *Burst) Answered(now time.Time) {
 	b.last = now
 }
 
-// IsReplay decides about the message last heard, which equals the one that its topic has retained since stored.
+// IsReplay reports whether the latest message is a replay. That message equals its topic's retained message, which dates from stored.
 func (b *Burst) IsReplay(topic string, stored time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

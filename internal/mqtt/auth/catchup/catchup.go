@@ -1,4 +1,4 @@
-// Package catchup has the terms in which a broker asks a new leader which changes of rights it has missed.
+// Package catchup defines the types with which a broker asks a new leader which changes of rights it has missed.
 package catchup
 
 import (
@@ -54,6 +54,6 @@ type Log interface {
 	// Newest returns the position of the latest commit.
 	Newest() Position
 
-	// Since returns whose rights may have changed after c.Told. After an error, that is everybody.
+	// Since returns the buckets whose rights may have changed after c.Told. After an error, the caller must assume that all have.
 	Since(ctx context.Context, c Cursor) (Set, error)
 }

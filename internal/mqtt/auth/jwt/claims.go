@@ -73,7 +73,7 @@ func (c *Claims) find(path string) any {
 }
 
 // findIn follows a path whose names are separated by dots. A name may itself contain dots,
-// as the URLs do that some providers require, so the longest name that exists is taken.
+// like the URLs that some providers require, so the longest name that exists is used.
 func findIn(object map[string]any, path string) any {
 	if value, ok := object[path]; ok {
 		return value
