@@ -19,7 +19,7 @@ import (
 )
 
 // redaction is the action of the record that vouches for redacted records of its organisation.
-// Its detail "records" maps the place of each to the hash of its new text.
+// Its detail "records" maps the sequence number of each redacted record to the hash of its new text.
 const redaction = "audit.redact"
 
 // A Redaction removes one person's data, or one kind of secret, from the log.
@@ -171,7 +171,7 @@ func checkRedactable(ctx context.Context, tx *store.Tx, old row, r Record) error
 	return errors.Join(err, waiting.end())
 }
 
-// eachFound calls fn with each record whose place a query selects.
+// eachFound calls fn with each record whose sequence number a query selects.
 func eachFound(ctx context.Context, tx *store.Tx, fn func(Record) error, query string, args ...any) error {
 	seqs, err := store.Column[int64](ctx, tx, query, args...)
 	if err != nil {
@@ -189,7 +189,7 @@ func eachFound(ctx context.Context, tx *store.Tx, fn func(Record) error, query s
 	return nil
 }
 
-// Size returns how many records have been appended, which is the place of the next.
+// Size returns how many records have been appended, which is the sequence number of the next.
 func Size(ctx context.Context, tx *store.Tx) (int64, error) {
 	tree, err := readTree(ctx, tx)
 	return tree.N, err
@@ -203,7 +203,7 @@ func Happened(ctx context.Context, tx *store.Tx, org auth.OrgID, action, target 
 }
 
 // ActorsByTarget returns who did one of two actions in an organisation, by target, the latest first.
-// It is for targets that are no e-mail addresses.
+// It is only for targets that are not e-mail addresses.
 func ActorsByTarget(ctx context.Context, tx *store.Tx, org auth.OrgID, action, other string) (map[string][]string, error) {
 	type row struct{ target, actor string }
 	const q = `SELECT target, actor FROM audit_search WHERE org = $1 AND action IN ($2, $3) ORDER BY seq DESC`

@@ -22,7 +22,7 @@ func (r Record) leaf(text []byte) tlog.Hash {
 	return tlog.RecordHash(text)
 }
 
-// vouchedFor returns the hashes that r vouches for, by the places of their records.
+// vouchedFor returns the hashes that r vouches for, by the sequence numbers of their records.
 func (r Record) vouchedFor() map[int64]string {
 	if r.Action != redaction {
 		return nil
@@ -60,7 +60,7 @@ func (u unvouched) end() error {
 	return tampered("record %d was changed, and no later record says that it was redacted", slices.Min(slices.Collect(maps.Keys(u))))
 }
 
-// redactions checks the redacted records among those that go by.
+// redactions checks the redacted records in a sequence of records.
 type redactions struct {
 	waiting unvouched
 	count   int64
@@ -87,8 +87,8 @@ func (h exportHead) chooses(r Record) bool {
 // shows reports whether the export has r: because it is chosen, or vouches for one that is.
 func (s *snapshot) shows(r Record) bool { return s.head.chooses(r) || s.vouching[r.Seq] }
 
-// findRedactions notes the records that vouch for redacted ones in the export. If there are any,
-// the export has a format that earlier releases refuse rather than call it tampered with.
+// findRedactions notes the records that vouch for redacted ones in the export. If there are any, the
+// export gets a format that earlier releases refuse, so that they do not report it as tampered with.
 func (s *snapshot) findRedactions(ctx context.Context) error {
 	s.vouching = map[int64]bool{}
 	return s.log.db.View(scoped(ctx, Scope{Org: s.head.Org, All: s.all}), func(tx *store.Tx) error {

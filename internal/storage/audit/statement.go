@@ -8,7 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 )
 
-// statementHead keeps a statement from passing for a checkpoint, and the other way round.
+// statementHead prevents a statement from being mistaken for a checkpoint, and the other way round.
 const statementHead = "keepmq statement: "
 
 // SignStatement signs lines of text, each ending in a newline, with the key of the checkpoints.

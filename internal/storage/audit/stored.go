@@ -19,8 +19,8 @@ func openText(ctx context.Context, tx *store.Tx, seq int64, stored []byte) ([]by
 	return []byte(text), err
 }
 
-// targetTerm returns what the search index holds for a target: a keyed hash of one that may be
-// an e-mail address, and any other as it is.
+// targetTerm returns the search index's term for a target: a keyed hash if the target may be
+// an e-mail address, and otherwise the target itself.
 func targetTerm(tx *store.Tx, target string) string {
 	if !strings.Contains(target, "@") || tx.Keys() == nil {
 		return target

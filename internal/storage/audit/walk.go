@@ -11,8 +11,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Walk calls visit with the records of a scope from one time until before another, oldest
-// first. They come from the search index and have no Detail; Get has it. visit runs outside
+// Walk calls visit with the records of a scope in the interval [from, until), oldest first.
+// They come from the search index and have no Detail; Get returns it. visit runs outside
 // any transaction.
 func (l *Log) Walk(ctx context.Context, s Scope, from, until time.Time, visit func(*Record) error) error {
 	const size = 5000

@@ -10,13 +10,13 @@ import (
 const (
 	// RefuseBelow is where the server begins to refuse messages that must be stored.
 	RefuseBelow = 128 << 20
-	// ResumeAt is where it accepts them again. The gap keeps it from going to and fro.
+	// ResumeAt is where it accepts them again. The gap between the two prevents flapping.
 	ResumeAt = RefuseBelow + RefuseBelow/4
-	// KeepFree is what imports, backups and other large writes leave for messages.
+	// KeepFree is the space that imports, backups and other large writes leave for messages.
 	KeepFree = ResumeAt + 32<<20
 )
 
-// CheckRoom refuses a large write that would leave less than KeepFree. what names it, as in "this backup".
+// CheckRoom refuses a large write that would leave less than KeepFree. The parameter what names the write, as in "this backup".
 func CheckRoom(free, size int64, what string) error {
 	if free-size >= KeepFree {
 		return nil

@@ -40,10 +40,10 @@ type Layout struct {
 	Key     string // a topic filter that ends with #, and in which some levels are {key}
 	Paused  bool   // data is still being moved to where this Layout has it
 
-	// Homes is how many partitions, the first ones, are homes of sessions. It is 0 in the layouts of release 2164bd56:
-	// there all partitions are, and each has all sessions of its owners. Such a Layout cannot grow.
+	// Homes is how many partitions, the first ones, are homes of sessions. It is 0 in the layouts of release 2164bd56. In those,
+	// every partition is a home, and all sessions of an owner have the same home. Such a Layout cannot grow.
 	Homes int `cbor:",omitempty" json:",omitempty"`
-	// HomesVersion is the Version that has chosen the Homes. Connections outlive a change that keeps it.
+	// HomesVersion is the Version that chose the Homes. Connections outlive a change that keeps HomesVersion.
 	HomesVersion uint64 `cbor:",omitempty" json:",omitempty"`
 	// Next, unless it is 0, announces the Count of the next Version. The added partitions take subscriptions, and have no topics yet.
 	Next int `cbor:",omitempty" json:",omitempty"`
@@ -185,7 +185,7 @@ func (l Layout) Home(id SessionID) int {
 	return keyhash.Of(id.Client, l.Homes)
 }
 
-// OfOwner returns the partition of an owner's name, which counts its connections.
+// OfOwner returns the partition of an owner's name. That partition counts the owner's connections.
 func (l Layout) OfOwner(owner auth.Principal) int {
 	name := owner.ID
 	if (owner.Kind == auth.Device || owner.Kind == auth.Gateway) && strings.Count(l.Key, keyLevel) == 1 {
@@ -213,8 +213,8 @@ func (s PartitionSet) Each(yield func(int) bool) {
 	}
 }
 
-// A PartitionID names one partition of an organisation in a Store. Keys on disk and requests on links have it as it is:
-// the organisation's id for partition 0, and otherwise that id, a tilde and the number.
+// A PartitionID names one partition of an organisation in a Store. Keys on disk and requests on links contain it unchanged.
+// For partition 0 it is the organisation's id, and otherwise that id, a tilde and the number.
 type PartitionID string
 
 // PartitionOf returns the id of an organisation's partition.

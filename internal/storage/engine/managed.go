@@ -16,7 +16,7 @@ type Managed interface {
 	Administration[auth.OrgID]
 }
 
-// Administration is all that a server needs of an Engine or a Store, and a broker does not.
+// Administration has the methods of an Engine or a Store that a server needs and a broker does not.
 type Administration[ID Scope] interface {
 	Keeper
 	QueuesOf[ID]
@@ -26,8 +26,8 @@ type Administration[ID Scope] interface {
 	Upkeep
 }
 
-// A Store keeps partitions, each by itself, in this process or in others. Package partition makes a Managed of it.
-// Neither implements the other, so no caller can take partition 0 for the whole organisation.
+// A Store keeps independent partitions, in this process or in others. Package partition builds a Managed on top of it.
+// Neither implements the other, so no caller can mistake partition 0 for the whole organisation.
 type Store interface {
 	Router
 	Administration[PartitionID]
@@ -72,13 +72,13 @@ type Records = func(add func(key, value []byte) error) error
 // BackupsOf copies organisations out of and into an engine.
 type BackupsOf[ID Scope] interface {
 	// Snapshot takes a snapshot, and hands out no later message until resume is called.
-	// Meanwhile the caller takes snapshots of whatever stores its place in a queue, so
-	// that none of them is ahead. resume reports whether it came in time.
+	// Meanwhile the caller takes snapshots of the stores that keep a position in a queue,
+	// so that none of them is ahead. resume reports whether it was called in time.
 	Snapshot() (s SnapshotOf[ID], resume func() bool, err error)
 
-	// Import replaces an organisation's data with the records of an Export. It
-	// disconnects the organisation's clients and keeps them out until it returns. Once
-	// they are out it calls before; if that fails, nothing is replaced.
+	// Import replaces an organisation's data with the records of an Export. It disconnects
+	// the organisation's clients, and refuses them until it returns. Once they are disconnected,
+	// it calls the function before; if that fails, nothing is replaced.
 	Import(ctx context.Context, org ID, records Records, before func() error) error
 }
 

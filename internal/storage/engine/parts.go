@@ -7,7 +7,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// A Role is what a part of a session is to its other parts. The values are stored.
+// A Role is the function of a session's part in relation to its other parts. The values are stored.
 type Role byte
 
 // The roles. A session in an organisation without partitions is a Home.
@@ -23,7 +23,7 @@ type Part struct {
 	Role    Role
 	// Term orders the claims of a session, and Born is the Term of its first. If Term is 0, the engine chooses both.
 	Born, Term uint64
-	// Listed refuses the Claim with ErrEnded unless the part exists. Creating it would hide that the session has ended.
+	// Listed makes the Claim fail with ErrEnded unless the part exists. Creating the part would hide that the session has ended.
 	Listed bool `cbor:",omitempty"`
 	// HomesVersion is that of the Layout. A node of an earlier release, which would choose another home, omits it and is refused.
 	HomesVersion uint64 `cbor:",omitempty"`
@@ -36,7 +36,7 @@ type Mark struct {
 	Last    Offset
 }
 
-// PartState is what an engine knows of a part of a session.
+// PartState is an engine's state for a part of a session.
 type PartState struct {
 	Part
 	Members PartitionSet // of a Home
@@ -45,7 +45,7 @@ type PartState struct {
 	Resends int64        // at least so many entries, the first ones, may have been sent
 	Queued  int64
 
-	// Discarded are the members of an earlier session that the Claim has ended, and DiscardedBorn identifies that.
+	// Discarded are the members of an earlier session that the Claim has ended, and DiscardedBorn identifies that session.
 	Discarded     PartitionSet
 	DiscardedBorn uint64
 }
@@ -70,20 +70,20 @@ type PartChange struct {
 	SubscribedFor int `cbor:",omitempty"`
 }
 
-// A Transfer is a stored record on its way to another partition. Only engines read more of it than To.
+// A Transfer is a stored record on its way to another partition. Only engines read any field other than To.
 type Transfer struct {
 	To            int
 	Key, Value    []byte         // a session has no Key
 	Subscriptions []Subscription `cbor:",omitempty"`
 }
 
-// Usage is what counts against an organisation's limits.
+// Usage holds the amounts that count against an organisation's limits.
 type Usage struct {
 	Sessions, Subscriptions int64
 	Queued, QueuedBytes     int64
 	Retained, RetainedBytes int64
 
-	// Yielding is the part of Queued that is in queues which give way, and Longest is at least the longest of those.
+	// Yielding is the part of Queued that is in queues which can be trimmed. Longest is an upper bound on the length of those queues.
 	Yielding, YieldingBytes int64 `cbor:",omitempty"`
 	Longest, LongestBytes   int64 `cbor:",omitempty"`
 }
@@ -132,7 +132,7 @@ type Traffic struct {
 	TopShare        float64 // of the sample, from 0 to 1
 }
 
-// Partitions is what package partition needs of a Store to change a layout.
+// Partitions has the methods of a Store that package partition needs to change a layout.
 type Partitions interface {
 	// Layout returns the Layout as one partition has stored it.
 	Layout(ctx context.Context, id PartitionID) (Layout, error)
@@ -140,11 +140,11 @@ type Partitions interface {
 	// the partition's connections; if the Layout is Grown, only those of persistent Independent parts.
 	// It returns the Layout that the partition has then: a pause that has ended does not begin again.
 	SetLayout(ctx context.Context, id PartitionID, l Layout) (Layout, error)
-	// Transfers yields what a paused partition has that others need under its new Layout.
+	// Transfers yields the records of a paused partition that other partitions need under its new Layout.
 	Transfers(ctx context.Context, id PartitionID, version uint64) iter.Seq2[*Transfer, error]
 	// Accept stores transfers in a paused partition. It may be repeated.
 	Accept(ctx context.Context, id PartitionID, version uint64, transfers []Transfer) error
-	// Prune deletes from a paused partition what belongs to others.
+	// Prune deletes from a paused partition the records that belong to other partitions.
 	Prune(ctx context.Context, id PartitionID, version uint64) error
 	// ChangePart returns when the change is durable.
 	ChangePart(ctx context.Context, c PartChange) error

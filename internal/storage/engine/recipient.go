@@ -6,8 +6,8 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// A Recipient describes the client behind a session, so that the engine gives it only what it can take.
-// The zero Recipient takes everything. It is no security check: a broker asks its own grant before it sends.
+// A Recipient describes the client behind a session, so that the engine gives it only messages that it can accept.
+// The zero Recipient accepts everything. It is not a security check: a broker checks its own grant before it sends.
 type Recipient struct {
 	// Rights, unless nil, say which messages the client may receive. Others take no room in its
 	// queue, and a shared subscription gives them to another member.
@@ -22,12 +22,12 @@ type Recipient struct {
 	Stalled bool `cbor:",omitempty"`
 }
 
-// A RightsSource returns the Recipient of a session that nobody holds. Its Rights allow nothing if the
-// owner may not connect. It returns nil if only the client's credential can tell; then the last rights stay.
+// A RightsSource returns the Recipient of a session that nobody holds. Its Rights allow nothing if the owner may not
+// connect. It returns nil if the rights can only be found from the client's credential; the last rights then stay.
 type RightsSource func(context.Context, SessionID) (*Recipient, error)
 
-// A RightsFollower is an engine in this process that keeps the rights of absent clients up to date.
-// Until it has an answer about a session, it queues for it whatever there is room for.
+// A RightsFollower is an engine in this process that keeps the rights of disconnected clients up to date.
+// Until it has an answer about a session, it queues every message for that session for which there is room.
 type RightsFollower interface {
 	// FollowRights sets whom the engine asks, from now on until it is closed.
 	FollowRights(RightsSource)

@@ -2,8 +2,8 @@ package engine
 
 import "context"
 
-// An Origin names a publication in a cluster. A node that gets no answer from a leader gives the
-// next one the same publication, which must not be stored or delivered twice.
+// An Origin identifies a publication in a cluster. A node that gets no answer from a leader sends the same
+// publication to the next leader, and it must not be stored or delivered twice.
 type Origin struct {
 	Sender  uint64 // the token of the node; 0: the publication is never repeated
 	Number  uint64 // unique for its sender

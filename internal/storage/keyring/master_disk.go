@@ -52,9 +52,9 @@ func damagedMaster(path string, err error) error {
 	return errs.Wrap(errs.Unavailable, err, "the master key "+path+" is damaged; put it back from your copy")
 }
 
-// createMaster makes the file whole or not at all: it is written and synced
-// under another name and then linked, which never replaces a file. If another
-// process was faster, its key is the key.
+// createMaster creates the file atomically: it is written and synced under
+// another name and then linked, which never replaces a file. If another
+// process was faster, that process's key is used.
 func createMaster(dir string) error {
 	keys, err := new(masterKeys).withNewKey()
 	if err != nil {
@@ -128,7 +128,7 @@ func syncDir(dir string) error {
 	return d.Sync()
 }
 
-// missing follows links, unlike exists.
+// missing reports whether path does not exist. Unlike exists, it follows links.
 func missing(path string) bool {
 	_, err := os.Stat(path)
 	return errors.Is(err, fs.ErrNotExist)

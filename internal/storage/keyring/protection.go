@@ -98,7 +98,7 @@ type KeyService interface {
 	Unwrap(ctx context.Context, p Protection, wrapped []byte) ([]byte, error)
 }
 
-// A Warner is a KeyService that can tell that it will stop working.
+// A Warner is a KeyService that can predict that it will stop working.
 type Warner interface {
 	// Warning returns the reason and its remedy, or "".
 	Warning(ctx context.Context, p Protection) string
@@ -158,8 +158,8 @@ func (m *Master) lock(ctx context.Context, keys *masterKeys, p Protection) (mast
 	return masterFile{Format: protectedFormat, Protection: &resolved, WrappedKey: wrapped, SealedKeyset: sealed}, nil
 }
 
-// wrapKey also unwraps, because a credential may be allowed to encrypt but not to decrypt.
-// That must not come out at the next start.
+// wrapKey also unwraps the result, because a credential may be allowed to encrypt but not to decrypt.
+// That must be detected now, and not at the next start.
 func (m *Master) wrapKey(ctx context.Context, p Protection, key []byte) ([]byte, Protection, error) {
 	wrapped, resolved, err := m.service.Wrap(ctx, p, key)
 	if err != nil {

@@ -85,7 +85,7 @@ func (r *Ring) keyToRotate(ctx context.Context, tx *store.Tx, org auth.OrgID, st
 	return id, key, nil
 }
 
-// Import lets r open what the Ring of a backup has sealed for org, with the organisation's key
+// Import lets r open the data that the Ring of a backup has sealed for org, with the organisation's key
 // or the installation's. tx must be store.ForAll.
 func (r *Ring) Import(ctx context.Context, tx *store.Tx, backup *Ring, org auth.OrgID) error {
 	sealer, err := backup.Sealer(ctx, org)
@@ -100,8 +100,8 @@ func (r *Ring) Import(ctx context.Context, tx *store.Tx, backup *Ring, org auth.
 	return r.merge(ctx, tx, installation, backup.ownKey())
 }
 
-// merge adds the generations of other that a data key lacks. They must never seal, for they may
-// have been rotated away for a reason, so a new one goes in front. The oldest stays last, for MAC.
+// merge adds the generations of other that a data key lacks. They must never be used for sealing, because they may have
+// been rotated away for a reason, so a new generation goes in front. The oldest stays last, for MAC.
 func (r *Ring) merge(ctx context.Context, tx *store.Tx, name string, other generations) error {
 	id, err := currentMaster(ctx, tx)
 	if err != nil {
@@ -147,7 +147,7 @@ func (r *Ring) put(ctx context.Context, tx *store.Tx, id KeyID, name string, key
 	return nil
 }
 
-// use puts a committed key to use. Keys only grow, so a shorter one is of an earlier commit.
+// use activates a committed key. Keys only grow, so a shorter key is from an earlier commit.
 func (r *Ring) use(name string, key generations) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

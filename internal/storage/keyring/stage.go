@@ -10,9 +10,9 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Staged are generations of organisations' keys that are stored, and open, but do not seal yet. A rotation that is
-// given them makes them the newest. In between, a replica of the database can catch up, so that no replica of another
-// store gets data before its key. A generation that stays staged does no harm.
+// Staged holds generations of organisations' keys that are stored and can open data, but do not seal yet. A rotation
+// that is given them makes them the newest. In between, a replica of the database can catch up, so that no replica of
+// another store gets data before its key. A generation that stays staged does no harm.
 type Staged map[string][]byte
 
 // Clear wipes the keys.

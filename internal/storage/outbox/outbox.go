@@ -168,8 +168,8 @@ func (o *Outbox) startDue(ctx context.Context, running *attempts) (int, error) {
 	return started, nil
 }
 
-// nextRows calls Due, which may read all due rows to choose among them. Doing that after each attempt would make a long
-// queue quadratic. So while many of its last rows wait for their Limits, those are used, for ten times as long as it took.
+// nextRows calls Due, which may read all due rows to choose among them. Doing that after each attempt would make a long queue
+// quadratic. So while many rows of the last result wait for their Limits, they are reused, for ten times as long as Due took.
 func (o *Outbox) nextRows(ctx context.Context, running *attempts) ([]Row, error) {
 	const many = 32
 	began := time.Now()
@@ -184,8 +184,8 @@ func (o *Outbox) nextRows(ctx context.Context, running *attempts) ([]Row, error)
 	return due, err
 }
 
-// attempt stores when the next attempt is due before it makes this one, so a store that cannot
-// be written to has nothing sent again and again. A crash before the result is stored causes a repeat.
+// attempt stores the time of the next attempt before it makes this one. So if the store cannot be written,
+// nothing is sent again and again. A crash before the result is stored causes a repeat.
 func (o *Outbox) attempt(ctx context.Context, row Row) error {
 	next, last := o.schedule(row)
 	if err := o.update(ctx, row, nil, `attempts = attempts + 1, next_at = $1`, next.UnixMicro()); err != nil {
@@ -226,7 +226,7 @@ func (o *Outbox) errorOf(row Row, result Result) any {
 	return o.cfg.Errors.Arg(result.Error, row.ID)
 }
 
-// schedule returns the time of the attempt after the one that is due, and whether there will be none.
+// schedule returns the time of the attempt after the one that is due, and whether the due one is the last.
 func (o *Outbox) schedule(row Row) (next time.Time, last bool) {
 	pauses := o.cfg.Pauses
 	pause := pauses[min(int(row.Attempts), len(pauses)-1)]

@@ -4,7 +4,7 @@ import "github.com/cockroachdb/pebble/v2/vfs"
 
 const (
 	smallSync = 2 << 10 // bytes
-	// Zeros are worth their cost after smallSyncs small syncs. Each larger one takes some off that count.
+	// Writing zeros pays off after smallSyncs small syncs. Each larger sync reduces that count.
 	smallSyncs      = 64
 	largeSyncWeight = 4
 	zerosAhead      = 64 << 10

@@ -27,9 +27,9 @@ const (
 type Dependent struct {
 	Noun, Name string
 	Section    string // of configuration files
-	// Read has the permissions, separated by spaces, with which somebody who is not limited to groups may learn Name.
+	// Read lists the permissions, separated by spaces, that let somebody who is not limited to groups see Name.
 	Read string
-	// Owner may learn it without them. It is KIND:ID, or "".
+	// Owner may see Name without those permissions. It is KIND:ID, or "".
 	Owner string
 }
 

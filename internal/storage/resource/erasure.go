@@ -24,12 +24,12 @@ type Tables struct {
 	Large map[string]string
 }
 
-// DeviceRows says what the erasure of a device does in a table that does not cascade from it.
+// DeviceRows describes how the erasure of a device treats a table that does not cascade from the device.
 type DeviceRows struct {
 	Table string
 	// Erase must spare the rows of a later device with the same id.
 	Erase func(context.Context, *store.Tx, ErasedDevice) error
-	// Note says, without Erase, what else removes the rows or what remains.
+	// Note is for a table without Erase. It says how else the rows are removed, or which data remains.
 	Note string
 }
 
@@ -51,7 +51,7 @@ type PersonRows struct {
 	// Export is the columns in the person's own export: never a secret, or the data of an
 	// organisation or of somebody else.
 	Export string
-	// Erase is the statement before WHERE. Without it, the rows go with the person's row, or
+	// Erase is the statement before WHERE. Without it, the rows are deleted with the person's row, or
 	// stay with the id as a pseudonym.
 	Erase string
 }

@@ -58,7 +58,7 @@ func (o Object) Texts(field string) []string {
 	return all
 }
 
-// Expired reports whether o has an end, and that has come.
+// Expired reports whether o has an expiry time, and that time has come.
 func (o Object) Expired(now time.Time) bool { return o.Has("expires") && !o.Time("expires").After(now) }
 
 // Is reports whether a field is true.
@@ -123,7 +123,7 @@ func Placeholders(template string) (fields []string) {
 	return fields
 }
 
-// fill replaces each {field} of a template with that field of what o belongs to, or else of o.
+// fill replaces each {field} of a template with that field of o's parent, or else of o.
 func (o Object) fill(template string, escape func(string) string) string {
 	return placeholder.ReplaceAllStringFunc(template, func(match string) string {
 		field := strings.Trim(match, "{}")

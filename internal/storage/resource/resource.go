@@ -3,7 +3,7 @@
 //
 // Each package has its declarations in resources.go. Package operations/catalog collects them, and
 // its tests compare them with the schema and the routes. "Nothing" is a valid answer to each
-// question, but where those tests cannot prove it, it must be written.
+// question, but where those tests cannot prove that answer, it must be stated explicitly.
 package resource
 
 import "strings"
@@ -18,8 +18,8 @@ type Resource struct {
 	Subject string
 	// Routes are the prefixes of its paths in all APIs, as RoutePath writes them. The longest prefix wins.
 	Routes string
-	// Views are its GET routes in an organisation that are no Part: they show what other files of an
-	// export have, what is calculated, or what passes within days. One item of a Part needs no entry.
+	// Views are its GET routes in an organisation that are not a Part. They show data that other files of an export
+	// have, that is calculated, or that expires within days. One item of a Part needs no entry.
 	Views string
 
 	// Tables says what a foreign key deletes with a device, a person or an organisation.
@@ -31,7 +31,7 @@ type Resource struct {
 	// References are its columns and fields that name something else.
 	References []Reference
 
-	// Actions are its audit actions that open nothing. They may still do harm, and may widen what an
+	// Actions are its audit actions that are not an Opening. They may still do harm, and may widen what an
 	// existing credential may do. Reach lists them as changes, and containment does not revert them.
 	Actions string
 	// Opens has its other audit actions, which containment follows.
@@ -39,10 +39,10 @@ type Resource struct {
 
 	// Export is its files in the export of an organisation.
 	Export []Part
-	// Import is what an import does with them, and ToDo what it leaves to a person.
+	// Import lists the steps that import those files, and ToDo the tasks that an import leaves to a person.
 	Import []Step
 	ToDo   []Reminder
-	// LeftOut is what an export lacks of it, as the owner is told.
+	// LeftOut tells the owner which data of the resource an export lacks.
 	LeftOut string
 	// NoExport says why a resource has neither Export nor LeftOut.
 	NoExport string
@@ -51,7 +51,7 @@ type Resource struct {
 	Config []Section
 }
 
-// OfServer is the NoExport of what belongs to no organisation.
+// OfServer is the NoExport of a resource that belongs to no organisation.
 const OfServer = "it belongs to the server"
 
 // A Reference is a column, or a field of the JSON in one, that names something which can be deleted.
@@ -62,7 +62,7 @@ type Reference struct {
 	Column string // as TABLE.COLUMN
 	Field  string // within the column, if that is JSON
 	To     string // the Name of a Resource
-	// Harmless says why it grants no access to a later thing of the same name, or names none. Its access is then not tried.
+	// Harmless says why the reference grants no access to a later thing of the same name, or names none. The test then skips its access.
 	Harmless string
 
 	// Uses is set for the references of alarm rules, contacts, reports and automations.
@@ -71,8 +71,8 @@ type Reference struct {
 	Rename RenameFunc
 }
 
-// An Opening is the audit actions that give their actor a way in, or a way to get data out, which
-// outlasts the credential that they used.
+// An Opening is a set of audit actions that give their actor access, or a way to get data out, that
+// outlasts the credential which the actor used.
 type Opening struct {
 	Kind        string // of their target, as an incident names it
 	Actions     string
@@ -87,7 +87,7 @@ const (
 	Stop Containment = iota + 1
 	// OwnSteps is for the kinds that have their own steps in an incident's plan, as credentials do.
 	OwnSteps
-	// Review asks a person to look at it.
+	// Review asks a person to check it.
 	Review
 )
 

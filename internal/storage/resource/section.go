@@ -23,11 +23,11 @@ type Section struct {
 	Renamable bool
 	// ByName says that an item's route takes its name as well as its id, which saves reading the list.
 	ByName bool
-	// Profile is that of the organisations that have it; "": all.
+	// Profile is the profile of the organisations that have the section; "": all.
 	Profile string
 
 	// Lists of fields, separated by white space.
-	Omit      string // these are no configuration
+	Omit      string // these are not configuration
 	Unordered string // lists whose order means nothing
 	JSON      string // texts in JSON, which a file may write as YAML
 	Secrets   string // never printed, and never written in a file
@@ -44,17 +44,17 @@ type Section struct {
 	When func(answer Object) bool
 	// Identify derives a name for items that have none, and that cannot be changed. Key is then any required field.
 	Identify func(fields Object) string
-	// Ended reports that an item of a file has run out, and is not to be created again.
+	// Ended reports that an item of a file has expired, and must not be created again.
 	Ended func(fields Object) bool
-	// Needs returns the names of the items that one refers to, in fields that are not called like their Noun.
+	// Needs returns the names of the items that an item refers to in fields that are not named after their Noun.
 	Needs func(fields Object) []string
 	// Busy reports that nothing can refer to an item yet. Apply then waits.
 	Busy func(answer Object) bool
-	// Check refuses what the API allows, but a file cannot manage.
+	// Check refuses values that the API allows, but that a file cannot manage.
 	Check func(fields Object) error
 	// Read turns an answer into the fields of a request, if their shapes differ.
 	Read func(ctx context.Context, api API, answer Object) (Object, error)
-	// Normalise rewrites fields in place, so that what means the same is written in the same, shortest way.
+	// Normalise rewrites fields in place, so that equivalent values are written in the same, shortest way.
 	Normalise func(fields Object)
 	// Request adjusts the body of a request in place.
 	Request func(body Object, c Change)

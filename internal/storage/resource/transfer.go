@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/client"
 )
 
-// A Part is what one route of the API answers. In an export, it is a file with one JSON object per line.
+// A Part is the data that one route of the API returns. In an export, it is a file with one JSON object per line.
 type Part struct {
 	Name   string
 	Path   string   // below the organisation; without it, package transfer has a reader for the part
@@ -17,7 +17,7 @@ type Part struct {
 	Detail string   // the path of one item, if the list leaves out some of its fields
 	Needs  []string // a line without any of these fields says nothing, and is left out
 	// Devices is for a part whose Parent is "devices". It is an SQL condition on the device d that holds at least
-	// for those that have a line. An export asks the API about no others.
+	// for the devices that have a line. An export asks the API only about devices that meet it.
 	Devices string
 
 	Profile  string // of the organisations that have it; "": all
@@ -37,7 +37,7 @@ func WithRowIn(tables ...string) string {
 // File returns the name of the part's file.
 func (p Part) File() string { return p.Name + ".jsonl" }
 
-// A Reminder says what an import leaves to a person, if a part has lines.
+// A Reminder describes a task that an import leaves to a person, if a part has lines.
 type Reminder struct {
 	Part string
 	When func(Object) bool // chooses the lines; nil: all
@@ -58,8 +58,8 @@ const (
 	Accounts
 	Trust // secrets, and those who may vouch for clients
 	Data
-	Rules        // what would have refused the data, or reacted to it
-	Restrictions // what would have got in the way of the other steps
+	Rules        // rules that would have refused the data, or reacted to it
+	Restrictions // restrictions that would have blocked the other steps
 )
 
 // Uncounted is the Label of a step that an import's report does not count.
@@ -69,7 +69,7 @@ const Uncounted = "-"
 type Step struct {
 	Part  string
 	Phase Phase
-	Label string // what it is called, if not as its part
+	Label string // the step's name, if it differs from that of its part
 	Name  string // the template of a line's name, such as {id}
 	// Creates says that applying a line twice would not be harmless. A resumed import then skips
 	// the lines whose name exists.
@@ -96,7 +96,7 @@ func (s Step) What() string {
 // An ApplyFunc imports one line.
 type ApplyFunc func(ctx context.Context, im Importer, line Object) error
 
-// A BatchFunc imports several lines with few requests. Apply gets those that it returns, and all of them
+// A BatchFunc imports several lines with few requests. Apply gets the lines that it returns, or all lines
 // if its error is a refusal, so that the report names each refused line.
 type BatchFunc func(ctx context.Context, im Importer, lines []Object) (rest []Object, err error)
 
@@ -108,7 +108,7 @@ type Importer interface {
 	List(ctx context.Context, path string, fn func(Object) error) error
 	// Each calls fn with each line of a part.
 	Each(part string, fn func(Object) error) error
-	// Run takes a step. Apply takes it for one line, and reports the outcome.
+	// Run runs a step. Apply runs it for one line, and reports the outcome.
 	Run(ctx context.Context, s Step) error
 	Apply(ctx context.Context, s Step, line Object) error
 	// Refused puts a refusal into the report. It returns any other error.
@@ -127,7 +127,7 @@ type Target struct {
 	Anonymised     bool // it is a copy for development
 }
 
-// KeyID returns the id of an API key after the import. It only changes with the organisation's.
+// KeyID returns the id of an API key after the import. It changes only if the organisation's id changes.
 func (t Target) KeyID(old string) string {
 	return "a-" + t.ID + "-" + strings.TrimPrefix(old, "a-"+t.ExportedID+"-")
 }
@@ -142,7 +142,7 @@ func Send(method, path string, body func(Object) Object) ApplyFunc {
 	}
 }
 
-// Restrict takes something away, by setting a field. What was not imported needs no such change.
+// Restrict applies a restriction by setting a field. An item that was not imported needs no such change.
 func Restrict(path, field string, value any) ApplyFunc {
 	return func(ctx context.Context, im Importer, line Object) error {
 		return UnlessAbsent(im.Call(ctx, http.MethodPatch, line.Path(path), Object{}.With(field, value), nil))

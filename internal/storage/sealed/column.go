@@ -35,7 +35,7 @@ const Unreadable = "[this text is damaged, or its key is]"
 
 func (c *Column) String() string { return c.Table + "." + c.Name }
 
-// place returns whose key seals the column in a row, and what the value is bound to.
+// place returns the organisation whose key seals the column in a row, and the location that the value is bound to.
 func (c *Column) place(row []any) (org, place string) {
 	if len(row) != len(c.Row) {
 		panic("sealed: " + c.String() + " is bound to " + strings.Join(c.Row, ", "))
@@ -50,7 +50,7 @@ func (c *Column) place(row []any) (org, place string) {
 	return org, strings.Join(parts, "\x00")
 }
 
-// Seal returns what is stored for value in a row.
+// Seal returns the stored form of value in a row.
 func (c *Column) Seal(ctx context.Context, tx *store.Tx, value string, row ...any) (string, error) {
 	if value == "" || tx.Keys() == nil {
 		return value, nil
@@ -63,7 +63,7 @@ func (c *Column) Seal(ctx context.Context, tx *store.Tx, value string, row ...an
 	return stored, nil
 }
 
-// Open returns the value of what is stored in a row.
+// Open returns the value for its stored form in a row.
 func (c *Column) Open(ctx context.Context, tx *store.Tx, stored string, row ...any) (string, error) {
 	if !strings.HasPrefix(stored, mark) {
 		return stored, nil
@@ -79,7 +79,7 @@ func (c *Column) Open(ctx context.Context, tx *store.Tx, stored string, row ...a
 	return value, nil
 }
 
-// Hash returns what a value is looked up by. Until Upgrade is done a row may hold the value
+// Hash returns the hash by which a value is looked up. Until Upgrade is done, a row may hold the value
 // itself, so queries ask for both.
 func (c *Column) Hash(tx *store.Tx, value string) string {
 	if value == "" || tx.Keys() == nil {

@@ -61,7 +61,7 @@ func (c *Column) compareKey(operator string, skip int) string {
 	return "(" + strings.Join(c.key(), ", ") + ") " + operator + " (" + strings.Join(places, ", ") + ")"
 }
 
-// Stored returns the SQL expression for what Open takes.
+// Stored returns the SQL expression for the stored form that Open accepts.
 func (c *Column) Stored() string {
 	if c.Hashed {
 		return "COALESCE(NULLIF(sealed_" + c.Name + ", ''), " + c.Name + ")"
@@ -106,7 +106,7 @@ func (c *Column) visit(ctx context.Context, transact func(context.Context, func(
 	}
 }
 
-// read returns the batch behind a key, with the values as they are stored.
+// read returns the batch of rows after a key, with the values as they are stored.
 func (c *Column) read(ctx context.Context, tx *store.Tx, where string, after []any) (cells []Cell, err error) {
 	conditions := []string{where, c.Name + " <> ''"}
 	if c.Only != "" {

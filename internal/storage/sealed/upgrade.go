@@ -8,7 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// What Upgrade and UpgradeURLs record. Package sqlite reads these, to know when to rebuild its file.
+// The steps that Upgrade and UpgradeURLs record. Package sqlite reads these, to know when to rebuild its file.
 const (
 	stepFound     = "found clear text"
 	stepDone      = "done"
@@ -16,8 +16,8 @@ const (
 	stepDoneURLs  = "URLs done"
 )
 
-// Upgrade seals what earlier releases stored in the clear, and then runs more. It may run while
-// the server does, continues where it was interrupted, and costs one query once it has finished.
+// Upgrade seals the values that earlier releases stored in the clear, and then calls the function more. It may run
+// while the server does, continues where it was interrupted, and costs one query once it has finished.
 func Upgrade(ctx context.Context, db store.DB, more func(context.Context) error) error {
 	ctx = store.ForAll(ctx)
 	done := false
@@ -29,7 +29,7 @@ func Upgrade(ctx context.Context, db store.DB, more func(context.Context) error)
 		return err
 	}
 	// Rows that are sealed are skipped quickly, so only the end is recorded.
-	// A column that fails, as with an organisation's damaged key, leaves no other in the clear.
+	// If one column fails, as with an organisation's damaged key, the other columns are still sealed.
 	var failures []error
 	for _, c := range Columns {
 		failures = append(failures, c.sealOld(ctx, db))

@@ -20,8 +20,8 @@ type Change struct {
 	Name string
 }
 
-// A ChangeFeed is the part of a driver that passes changes to listeners. Those hear all of them,
-// because one process at a time holds a database. The zero value has no listeners.
+// A ChangeFeed is the part of a driver that passes changes to listeners. The listeners get all changes,
+// because only one process at a time holds a database. The zero value has no listeners.
 type ChangeFeed struct {
 	mu        sync.RWMutex // guards listeners
 	listeners []func(Change)
@@ -30,7 +30,7 @@ type ChangeFeed struct {
 // Changes implements DB.
 func (f *ChangeFeed) Changes() *ChangeFeed { return f }
 
-// Listen has fn called with every later change. fn must neither block nor use the database.
+// Listen registers fn to be called with every later change. fn must neither block nor use the database.
 func (f *ChangeFeed) Listen(fn func(Change)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

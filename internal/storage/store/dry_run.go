@@ -22,7 +22,7 @@ type DryRun struct {
 	// so that an operation can depend on them. Ordinary views never see them, and so no cache does.
 	Assume []Statement
 
-	// Passed says that the update came to its end. Writes is then what it has executed.
+	// Passed says that the update ran to its end. Writes then holds the statements that it executed.
 	Passed bool
 	Writes []Statement
 }

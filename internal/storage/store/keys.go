@@ -7,7 +7,7 @@ import (
 
 // Keys seal and open the values of columns. Package sealed implements and uses them.
 type Keys interface {
-	// Seal returns text that only Open turns back, and only for the same org and place.
+	// Seal returns text that only Open can decrypt, and only for the same org and place.
 	Seal(ctx context.Context, org, place, value string) (string, error)
 	Open(ctx context.Context, org, place, stored string) (string, error)
 	// Hash returns a keyed hash of value.

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A commit costs a sync, in a cluster one on each node, however little it writes. So the writers that traffic drives
-// keep their changes in memory for some seconds, wake at the same moments (background.Aligned), and commit together.
+// A commit costs a sync, however little it writes, and in a cluster one on each node. So the writers that are driven by
+// traffic keep their changes in memory for some seconds, wake at the same moments (background.Aligned), and commit together.
 // This is group commit: the number of syncs depends on neither the traffic nor the number of organisations.
 
 const (
@@ -21,7 +21,7 @@ const (
 type SharedCommits struct {
 	mu   sync.Mutex    // guards the fields below, and what open points to
 	open *sharedCommit // nil: none takes updates
-	turn chan struct{} // lets one at a time wait for the writer, so that other updates are never behind many
+	turn chan struct{} // lets only one shared commit at a time wait for the writer, so that other updates never queue behind many
 }
 
 // Shared implements DB.

@@ -50,8 +50,8 @@ func (b *Batch) All(ctx context.Context) iter.Seq[engine.Entry] {
 		if b.source != fromQueue {
 			waiting = b.session.consumer.buffer.waiting()
 		}
-		// A message appears in the queue only once it is on disk, so one with QoS 0 can be here
-		// before an earlier one. After the wait, the queue has all that came before those in waiting.
+		// A message appears in the queue only once it is on disk, so one with QoS 0 can be here before an
+		// earlier one. After the wait, the queue has every message that was published before those in waiting.
 		if b.source == fromBoth && len(waiting) > 0 {
 			waiting = b.awaitQueue(waiting)
 		}
@@ -108,8 +108,8 @@ func (b *Batch) nextBuffered(waiting []engine.Message) engine.Entry {
 	return e
 }
 
-// awaitQueue returns the first of the waiting messages, at least one, for which the queue has all that was published before.
-// A commit may be delayed, so one wait serves as many batches as it can. If the engine hangs, they are handled all the same.
+// awaitQueue returns a non-empty prefix of waiting, for which all earlier messages have reached the queue. A commit may be
+// delayed, so one wait serves as many batches as it can. If the engine hangs, the messages are handled anyway.
 func (b *Batch) awaitQueue(waiting []engine.Message) []engine.Message {
 	buffer := &b.session.consumer.buffer
 	if n := buffer.inOrder; n > 0 {
@@ -138,8 +138,8 @@ func (b *Batch) PutBack(n int) {
 	b.taken = b.taken[:keep]
 }
 
-// DropBuffered gives up the batch's messages with QoS 0, and returns their number. They have no offset
-// by which a repeat could be told, so a Handler calls it before it fails in a way that may have committed them.
+// DropBuffered discards the batch's messages with QoS 0, and returns their number. They have no offset by which a
+// duplicate could be detected, so a Handler calls it before it fails in a way that may have committed them.
 func (b *Batch) DropBuffered() int {
 	n := b.buffered
 	b.session.consumer.buffer.release(n)
@@ -153,7 +153,7 @@ func (b *Batch) DropBuffered() int {
 // them, and after a crash they are part of the Gap. The Consumer must be ordered.
 func (b *Batch) Postpone() { b.postpone = true }
 
-// Rewind has the postponed messages handed out again. A Handler that calls it must fail.
+// Rewind causes the postponed messages to be handed out again. A Handler that calls it must fail.
 func (c *Consumer) Rewind() {
 	if s := c.held.Load(); s != nil {
 		s.setPostponed(nil)
@@ -175,7 +175,7 @@ func (s *session) ack(offsets []engine.Offset) {
 	}
 }
 
-// run hands the batch to handle, and acknowledges what that has taken.
+// run hands the batch to handle, and acknowledges the messages that handle has taken.
 func (b *Batch) run(ctx context.Context, handle Handler) (more bool, err error) {
 	if err := handle(ctx, b); err != nil {
 		return false, err

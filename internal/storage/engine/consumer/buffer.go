@@ -11,7 +11,7 @@ import (
 // A buffer holds messages with QoS 0 until they are handled. Only one goroutine removes them.
 type buffer struct {
 	limit int // of bytes; the last message may exceed it
-	// inOrder is for how many of the oldest messages the queue has all earlier ones. It belongs to the goroutine that removes.
+	// inOrder counts the oldest messages for which all earlier messages have reached the queue. It belongs to the goroutine that removes.
 	inOrder int
 
 	mu        sync.Mutex // guards the fields below
@@ -98,8 +98,8 @@ func (b *buffer) takeSkipped() int {
 	return n
 }
 
-// unsavedSince returns the time before which every message is handled, or the zero time
-// if all are and none has come lately.
+// unsavedSince returns the time before which every message has been handled, or the zero
+// time if all have been handled and none has arrived recently.
 func (b *buffer) unsavedSince(now time.Time) time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -38,8 +38,8 @@ type Config struct {
 	// Ordered merges queued and buffered messages in the order in which they were published. That
 	// costs a wait for the engine's commit. Otherwise each kind has batches of its own.
 	Ordered bool
-	// Missed, if set, has messages with QoS 0 queued while nobody holds the session, and is told when some
-	// may have been lost all the same. It runs in a goroutine of its own, and again after an error.
+	// Missed, if set, causes messages with QoS 0 to be queued while nobody holds the session. It is called when some
+	// may have been lost anyway. It runs in its own goroutine, and is called again after an error.
 	// It needs an Engine that is an engine.Keeper, and the Consumer must be ended with Release or Abandon.
 	Missed func(context.Context, Gap) error
 
@@ -50,7 +50,7 @@ type Config struct {
 	// Report logs an error of the loop. A short failover is not reported.
 	Report func(error)
 
-	// Reclaim, if set, is called in place of a lost session until it has called Open with success.
+	// Reclaim, if set, is called after the session is lost, until it has called Open successfully.
 	// It must first check that the session is still wanted: a deleted organisation loses its sessions too.
 	// Without Reclaim, a loss ends the loop.
 	Reclaim func(context.Context) error
@@ -208,7 +208,7 @@ func (c *Consumer) SetFilters(ctx context.Context, filters []string) error {
 	return s.setFilters(ctx, filters)
 }
 
-// Close lets go of the session, which goes on as it was claimed.
+// Close releases the session, which continues to exist as its claim specified.
 func (c *Consumer) Close(ctx context.Context) error {
 	s := c.held.Swap(nil)
 	if s == nil {
@@ -250,7 +250,7 @@ func (c *Consumer) Done() <-chan struct{} {
 // TakeSkipped returns how many messages with QoS 0 were dropped for lack of room since the last call.
 func (c *Consumer) TakeSkipped() int { return c.buffer.takeSkipped() }
 
-// Lag is what a Consumer has yet to handle.
+// Lag describes the messages that a Consumer has yet to handle.
 type Lag struct {
 	Queued   int64 // messages in the queues of all sessions of the session's owner, except postponed ones
 	Buffered int   // messages with QoS 0

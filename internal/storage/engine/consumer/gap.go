@@ -12,7 +12,7 @@ import (
 const (
 	// markEvery is how often the mark advances. All Consumers do that at the same moment, and so share commits.
 	markEvery = 10 * time.Second
-	// quietAfter is how long after its last message with QoS 0 a Consumer counts as getting none.
+	// quietAfter is how long after its last message with QoS 0 a Consumer counts as no longer receiving any.
 	quietAfter = time.Hour
 )
 
@@ -25,11 +25,11 @@ func (g Gap) String() string {
 	return "from " + g.From.UTC().Format(time.DateTime) + " to " + to.UTC().Format(time.DateTime) + " UTC"
 }
 
-// Name tells a gap from others, so that their alerts are not merged.
+// Name distinguishes a gap from others, so that their alerts are not merged.
 func (g Gap) Name() string { return g.From.UTC().Format("2 Jan 15:04:05 UTC") }
 
-// A guard finds gaps. While messages with QoS 0 arrive, it keeps a mark in the engine that says how far
-// they are handled. Release removes that, so a Consumer that finds one knows that its predecessor crashed.
+// A guard detects gaps. While messages with QoS 0 arrive, it keeps a mark in the engine that says up to when they
+// are handled. Release removes the mark, so a Consumer that finds one knows that its predecessor crashed.
 type guard struct {
 	wake    background.Signal
 	running sync.WaitGroup
@@ -37,7 +37,7 @@ type guard struct {
 	id      engine.SessionID
 
 	mu  sync.Mutex // guards gap
-	gap Gap        // not reported yet. Without From there is none, and without To it lasts.
+	gap Gap        // not reported yet. Without From there is no gap, and without To the gap is still open.
 }
 
 func (g *guard) pending() Gap {
@@ -54,7 +54,7 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// noteInterruption begins a gap: the buffer is intact, but what was on its way there is gone.
+// noteInterruption begins a gap: the buffer is intact, but the messages on their way to it are lost.
 func (c *Consumer) noteInterruption() {
 	last, lately := c.buffer.lastReceived()
 	if !lately {
@@ -90,7 +90,7 @@ func (c *Consumer) hold(s *session) {
 func (c *Consumer) keepMark(ctx context.Context, marked time.Time) {
 	g := &c.guard
 	var due <-chan time.Time
-	var markedIn *session // another one may be in another engine
+	var markedIn *session // a different session may be in a different engine
 	for {
 		select {
 		case <-g.wake:
@@ -108,7 +108,7 @@ func (c *Consumer) keepMark(ctx context.Context, marked time.Time) {
 		if c.Lost() != nil || s == markedIn && since.Equal(marked) {
 			continue
 		}
-		// An engine that fails is reported by the loop, and one of an earlier release keeps no mark.
+		// The loop reports an engine that fails, and an engine of an earlier release keeps no mark.
 		if c.keeper.MarkUnsaved(ctx, g.id, since) == nil {
 			marked, markedIn = since, s
 		}

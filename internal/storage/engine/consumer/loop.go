@@ -60,7 +60,7 @@ func (c *Consumer) Stop() {
 	c.loop.Wait()
 }
 
-// Wake has an idle loop take a step. It does not wait.
+// Wake makes an idle loop take a step. It does not wait.
 func (c *Consumer) Wake() {
 	select {
 	case c.wake <- struct{}{}:

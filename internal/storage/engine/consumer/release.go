@@ -23,8 +23,8 @@ func (c *Consumer) Abandon() {
 	c.guard.running.Wait()
 }
 
-// Release ends a Consumer with Config.Missed for good, and leaves its messages to the next: it lets go of the
-// session, and moves the buffer to the queue. It takes a few seconds at most, whether or not ctx has ended.
+// Release permanently ends a Consumer with Config.Missed, and leaves its messages to the next Consumer: it releases
+// the session, and moves the buffer to the queue. It takes a few seconds at most, whether or not ctx has ended.
 //
 // It passes report the number of messages that it could not save, and report says whether the owner
 // has been told of all losses. If not, the next Consumer reports a gap.

@@ -70,7 +70,7 @@ func (s *Supervisor) Wake() {
 	}
 }
 
-// WakeSoon lets a pass ask for another after a moment, because it waits for something that is no fault.
+// WakeSoon lets a pass ask for another pass shortly, because it waits for something that is not an error.
 func (s *Supervisor) WakeSoon() { s.soon.Store(true) }
 
 // Sync is Await for no more than a few seconds: a stored change is found later anyway.

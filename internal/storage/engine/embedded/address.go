@@ -7,7 +7,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// An admission is what becomes of a message at one queue.
+// An admission is the outcome of offering a message to one queue.
 type admission byte
 
 const (
@@ -84,7 +84,7 @@ func (p *publication) address(to *match, m *engine.Message) error {
 }
 
 // addressSessions addresses persistent sessions. As long as each of them queues the message, p.kept
-// is the beginning of their list and not a copy.
+// is a prefix of their list and not a copy.
 func (p *publication) addressSessions(sessions []target, m *engine.Message) error {
 	if m.QoS == 0 {
 		p.more = slices.Clip(sessions)
@@ -107,7 +107,7 @@ func (p *publication) addressSessions(sessions []target, m *engine.Message) erro
 	return nil
 }
 
-// chooseAttempts bounds how often a group chooses, if other publishers take the room that it has found.
+// chooseAttempts limits how often a group chooses a member again when other publishers use up the room that it has found.
 const chooseAttempts = 4
 
 // addressGroup addresses one member of a group.
@@ -128,7 +128,7 @@ func (p *publication) addressGroup(g *group, m *engine.Message) error {
 	}
 }
 
-// add notes what admit has said about a target.
+// add records the result of admit for a target.
 func (p *publication) add(t target, outcome admission, why fullness, m *engine.Message) error {
 	switch outcome {
 	case admitted:

@@ -57,7 +57,7 @@ func (e *Engine) DeleteOffline(ctx context.Context, id engine.PartitionID, queue
 	defer e.deleting.Add(-1)
 	var deleted []uint64
 	for chunk := range slices.Chunk(queues, queuesPerStep) {
-		var ended []uint64 // of the loop, until inOrg has succeeded
+		var ended []uint64 // owned by the loop until inOrg has succeeded
 		err := e.inOrg(ctx, id, func(l *loop, o *org) error {
 			if o.layout.Load().Paused {
 				return engine.LayoutError()
@@ -82,7 +82,7 @@ func (e *Engine) DeleteOffline(ctx context.Context, id engine.PartitionID, queue
 	return deleted, nil
 }
 
-// deleteQueue ends a session. The will of a connected client is dropped, and one that waits is due.
+// deleteQueue ends a session. The will of a connected client is dropped, and a pending will becomes due.
 func (l *loop) deleteQueue(s *session) {
 	if s.holder.Load() != nil {
 		l.dropWill(s.o, s.id)

@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// A backfill is the retained messages that are on their way to a persistent session. It is of the loop.
+// A backfill is the retained messages that are on their way to a persistent session. The loop owns it.
 //
 // They go through the queue, so that each is sent again until it is acknowledged. But there may be more than the
 // queue holds, so they fill at most a third of it. When acknowledgements have brought it below a sixth, the
@@ -23,15 +23,15 @@ import (
 type backfill struct {
 	s     *session
 	scans map[topic.Filter]*scan
-	order []*scan                        // in which they run; it may include some that have left scans
+	order []*scan                        // the order in which they run; it may include some that are no longer in scans
 	last  map[topic.Filter]engine.Offset // the latest entry that was queued for each filter
 
 	noRoomAt int64 // the length of the queue when the last attempt found no room; 0: it did find some
 }
 
 const (
-	fillUpTo  = 3 // retained messages are queued up to this part of a queue's limits
-	fillBelow = 6 // and again when it is below this part
+	fillUpTo  = 3 // retained messages are queued up to 1/fillUpTo of a queue's limits
+	fillBelow = 6 // and again when the queue is below 1/fillBelow of them
 )
 
 // startScan adds the scan of a subscription, in place of one with the same filter.
@@ -63,7 +63,7 @@ func (b *backfill) scanOf(f topic.Filter) *scan {
 
 func (b *backfill) isOver(c *scan) bool { return b.scans[c.sub.Filter] != c }
 
-// tidy takes scans that are over out of order: from its front, and from anywhere once they are the majority.
+// tidy removes finished scans from b.order: from its front, and from anywhere once they are the majority.
 func (b *backfill) tidy() {
 	for len(b.order) > 0 && b.isOver(b.order[0]) {
 		b.order[0] = nil
@@ -116,7 +116,7 @@ func (b *backfill) next() *scan {
 	return nil
 }
 
-// precede has the topic of a publication decided before that is queued. b may be nil.
+// precede makes each unfinished scan handle the topic of a publication before the publication is queued. b may be nil.
 func (b *backfill) precede(l *loop, p *publication) {
 	if b == nil {
 		return
@@ -157,8 +157,8 @@ func (d backfillDue) finish(l *loop, err error) {
 	}
 }
 
-// reserveForRetained reserves room for a retained message. An empty queue always takes one, so that a scan
-// comes to its end whatever the limits are.
+// reserveForRetained reserves room for a retained message. An empty queue always accepts one, so that a scan
+// finishes whatever the limits are.
 func (s *session) reserveForRetained(size int64, urgent bool) bool {
 	empty := s.count.Load() == 0
 	part := int64(fillUpTo)

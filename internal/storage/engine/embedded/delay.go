@@ -8,21 +8,21 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// A sync costs about the same for one message as for fifty. So a batch is committed only when it has a change
-// that somebody waits for, or engine.PacedDelay after its first change. All changes stay in order: the first one
-// that may not wait takes those before it along. Nothing is acknowledged any earlier than its commit.
+// A sync costs about the same for one message as for fifty. So a batch is committed only when it has a change that
+// somebody waits for, or engine.PacedDelay after its first change. All changes stay in order: the first one that may
+// not wait is committed together with those before it. Nothing is acknowledged any earlier than its commit.
 //
 // A delayed op waits in one of two places. In the loop's queue it has not even woken the loop. Once it has run,
 // its changes wait in the batch being built. It runs early if its effect in memory is needed at once.
 
 const (
 	maxDelayedOps = 1024 // in the loop's queue
-	// delayedShare is the inverse of the part of Limits.Pending that may wait. So no publisher
-	// waits for room because of it, and the commit stays short for whoever joins it.
+	// At most 1/delayedShare of Limits.Pending may be delayed. So the delay makes no publisher
+	// wait for room, and the commit stays short for other changes that join it.
 	delayedShare = 8
 )
 
-// A delayable op can tell, once it has run, that its commit holds nobody up.
+// A delayable op can report, once it has run, that nobody is waiting for its commit.
 type delayable interface {
 	op
 	isDelayed() bool
@@ -33,7 +33,7 @@ func (p *publication) mayDelay(m *engine.Message) bool {
 	if m.QoS > 0 && !m.Paced || len(p.crowded) > 0 {
 		return false
 	}
-	// What is left in these lists gets the message after the commit.
+	// The sessions that are left in these lists get the message after the commit.
 	return !hasConnectedClient(p.live) && !hasConnectedClient(p.more)
 }
 
@@ -65,8 +65,8 @@ func (l *loop) delay(o delayable) bool {
 // hasWork reports whether the queue has an op that may not wait, or the delay is over. The caller holds mu.
 func (l *loop) hasWork() bool { return len(l.queue) > l.delayed || l.overdue }
 
-// runDelayed has the ops in the queue run now. If the loop sleeps, the caller does that in its place.
-// It must hold no lock that a Sink takes.
+// runDelayed makes the ops in the queue run now. If the loop is asleep, the caller runs them in its place.
+// The caller must hold no lock that a Sink takes.
 func (l *loop) runDelayed() {
 	hasTurn := l.turn.TryLock()
 	if hasTurn {
@@ -135,7 +135,7 @@ func (l *loop) startDelay() {
 	}
 }
 
-// endDelay has the loop run and commit all that waits.
+// endDelay makes the loop run and commit everything that is delayed.
 func (l *loop) endDelay() {
 	l.mu.Lock()
 	l.overdue, l.delayTimer = true, nil

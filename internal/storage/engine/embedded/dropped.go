@@ -98,7 +98,7 @@ func (d missedDrop) run(l *loop) {
 // dropWarnings is the least time between two warnings about the drops of one session.
 const dropWarnings = time.Minute
 
-// tellDropped warns of a session's drops. The first warning comes at once. Later drops are told
+// tellDropped warns of a session's drops. The first warning comes at once. Later drops are reported
 // at the end of each interval, so that the last warning has the final count.
 func (l *loop) tellDropped(s *session) {
 	if _, recently := l.warnedOfDrops[s]; recently {

@@ -29,14 +29,14 @@ import (
 // offsetsAhead is how many early entries a session can get from one commit to the next.
 const offsetsAhead = 4096
 
-// A reservation is what the loop knows of a session's early entries.
+// A reservation is the loop's state for a session's early entries.
 type reservation struct {
 	wanted    bool          // the cursor is stored ahead
 	below     engine.Offset // the committed cursor, if that is ahead
 	unwritten engine.Offset // the first early entry that is not in the batch yet; 0: there is none
 }
 
-// An earlyEntry is one that is not in the batch yet.
+// An earlyEntry is an early entry that is not in the batch yet.
 type earlyEntry struct {
 	p      *publication
 	t      *target
@@ -49,14 +49,14 @@ func (p *publication) mayBeEarly(t *target) bool {
 	if !p.delayed || !s.isConnectedClient() {
 		return false
 	}
-	// Retained messages go before it, and a rollback counts on offsets without gaps.
+	// Retained messages must be queued before it, and a rollback relies on offsets without gaps.
 	possible := min(p.qos, t.qos) == 1 && p.message != nil && s.backfill == nil && s.cursor.next > s.staleIDsUpTo
 	s.reservation.wanted = s.reservation.wanted || possible
 	p.delayed = possible && s.cursor.next < s.reservation.below
 	return p.delayed
 }
 
-// earlyMeta returns the meta of an early entry. That never holds the message itself, since it is read before it is written.
+// earlyMeta returns the meta of an early entry. It never holds the message itself, since the entry is read before it is written.
 func (p *publication) earlyMeta() meta {
 	return meta{message: p.number, size: p.size, expires: p.expires}
 }
@@ -107,7 +107,7 @@ func (s *session) isUnwritten(o engine.Offset) bool {
 	return s.reservation.unwritten != 0 && o >= s.reservation.unwritten
 }
 
-// writeEarlyEntries adds those that are not removed yet to the batch being built.
+// writeEarlyEntries adds the early entries that have not been removed to the batch being built.
 func (l *loop) writeEarlyEntries() {
 	for _, e := range l.early {
 		p, s := e.p, e.t.s
@@ -153,7 +153,7 @@ func (s *session) takeEarly(o engine.Offset) (_ recent, found bool) {
 	return r, true
 }
 
-// cursorToStore returns the cursor that a batch is to write, and has the reservation in it take effect with the commit.
+// cursorToStore returns the cursor that a batch must write. The reservation in that cursor takes effect with the commit.
 func (s *session) cursorToStore(b *batch) cursor {
 	c := s.cursor
 	if !s.reservation.wanted {
@@ -178,7 +178,7 @@ func (r reserving) finish(_ *loop, err error) {
 	}
 }
 
-// unreserveOffsets has the true cursor stored again, because the client has left.
+// unreserveOffsets causes the true cursor to be stored again, because the client has left.
 func (l *loop) unreserveOffsets(s *session) {
 	if s.reservation.wanted {
 		s.reservation.wanted, s.reservation.below = false, 0

@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// An ending is the duty to end the other parts of a session. It is stored in the commit that ends this part.
+// An ending is a pending task to end the other parts of a session. It is stored in the commit that ends this part.
 type ending struct {
 	id    engine.SessionID
 	born  uint64
@@ -43,7 +43,7 @@ func (l *loop) loadEnding(k parsedKey, v []byte) error {
 	return nil
 }
 
-// endOthers has the parts of a session in some other partitions ended.
+// endOthers schedules the ending of a session's parts in the given partitions.
 func (l *loop) endOthers(s *session, parts engine.PartitionSet) {
 	x := ending{id: s.id, born: s.part.Born, parts: parts}
 	l.building.set(numberKey(nil, keyEnding, s.o.id, s.number), x.append(nil))

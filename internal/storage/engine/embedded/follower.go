@@ -50,14 +50,14 @@ type change struct {
 	loader     *loader
 }
 
-// NewFollower begins to load the sessions in db. Call Reset before closing that.
+// NewFollower begins to load the sessions in db. Call Reset before closing db.
 func NewFollower(db *pebble.DB, log *slog.Logger) *Follower {
 	f := &Follower{db: db, log: log}
 	f.start()
 	return f
 }
 
-// Applied takes note of a batch that the store has just got. The store must not change until it returns.
+// Applied processes a batch that was just applied to the store. The store must not change until it returns.
 func (f *Follower) Applied(b *pebble.Batch) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -211,7 +211,7 @@ func (m *mirror) apply(c change) error {
 	return fmt.Errorf("%w: unexpected %v", errRecord, c.kind)
 }
 
-// checkEmpty is for the deletion of an organisation, whose sessions and wills are deleted one by one before.
+// checkEmpty checks the deletion of an organisation. Its sessions and wills must have been deleted one by one before.
 func (m *mirror) checkEmpty(k parsedKey) error {
 	o, err := m.l.e.org(k.org)
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// garbage removes the queues of sessions that have ended. It leaves those whose shared messages have
-// to wait for another member, and returns how far they have come.
+// garbage removes the queues of sessions that have ended. It skips the queues whose shared messages
+// have to wait for another member, and returns the progress of those.
 func (s *sweeper) garbage() (progress, error) {
 	outcome := taskDone
 	from := kindKey(nil, keyGarbage)
@@ -149,7 +149,7 @@ func (c *bury) run(l *loop) {
 				}
 				return
 			}
-			c.progress = taskGoesOn // the other tasks have their turn before the next chunk
+			c.progress = taskGoesOn // the other tasks run before the next chunk
 		}
 		l.building.delete(r.key)
 		if r.meta.expires != 0 {

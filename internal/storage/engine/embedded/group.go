@@ -80,7 +80,7 @@ func (s *session) noteGroup(key groupKey) {
 	}
 }
 
-// hasLeftGroup reports whether the queue may have messages of a group that the session is no member of any more.
+// hasLeftGroup reports whether the queue may have messages of a group that the session has left.
 func (s *session) hasLeftGroup() bool {
 	if s.cursor.count == 0 || len(s.groups) == 0 {
 		return false
@@ -94,14 +94,14 @@ func (s *session) hasLeftGroup() bool {
 	return joined < len(s.groups)
 }
 
-// formerGroups is how many groups a session remembers at least after it has left them.
+// formerGroups is the minimum number of groups that a session remembers after it has left them.
 const formerGroups = 64
 
 // freeBelow is the number of unacknowledged messages from which a member is busy, unless its window is smaller.
-// It is small, because a member that has frozen keeps that many until its session ends.
+// It is small, because a frozen member holds that many messages until its session ends.
 const freeBelow = 10
 
-// A standing says how well a member can take a message. The lowest is chosen.
+// A standing ranks how well a member can accept a message. The lowest is chosen.
 type standing byte
 
 const (

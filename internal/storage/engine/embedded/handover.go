@@ -10,10 +10,10 @@ import (
 
 // When a member's session ends, its share of a group's messages goes to the other members (MQTT 5, 4.8.2).
 //
-// A queue entry that came through a group has the group's key, and its message is stored apart from it.
-// So it moves by one commit that deletes the old entry and writes a new one, and a crash neither loses nor
-// doubles it. The sweeper does that while it removes the queue. Messages from memory move the same way,
-// after they have been sealed.
+// A queue entry that came through a group has the group's key, and its message is stored separately. So it moves
+// in one commit that deletes the old entry and writes a new one, and a crash neither loses nor duplicates it.
+// The sweeper does that while it removes the queue. Messages from memory move in the same way, after they have
+// been sealed.
 
 // A parcel is a message that a group is to give to another member.
 type parcel struct {
@@ -36,7 +36,7 @@ type handover struct {
 	given map[*session]engine.Usage // to members without a queue, in this batch
 }
 
-// give reports false if the parcel has to wait for its member. If there is none, it is discarded.
+// give reports false if the parcel has to wait for its member. If there is no member, the parcel is discarded.
 func (h *handover) give(l *loop, p parcel) bool {
 	g := h.o.groups[p.group]
 	if g == nil || expired(p.message.Expires, l.e.now()) {
@@ -79,7 +79,7 @@ func (h *handover) hasRoom(s *session, m *engine.Message) bool {
 	return true
 }
 
-// queueParcel appends a parcel to a member's queue, even beyond its limit: the publisher has had its answer.
+// queueParcel appends a parcel to a member's queue, even beyond its limit, because the publisher has already been answered.
 func (l *loop) queueParcel(to *member, p parcel) {
 	s, m, size := to.s, p.message, p.message.QueuedSize()
 	if p.sealed != nil {
@@ -116,7 +116,7 @@ type memoryHandover struct {
 	notBefore time.Time
 }
 
-// handOver has tickets given to other members after a time.
+// handOver schedules tickets to be given to other members after a delay.
 func (o *org) handOver(after time.Duration, tickets ...ticket) {
 	if len(tickets) > 0 {
 		o.e.sweeper.addTask(&memoryHandover{o: o, drops: o.drops.Load(), left: tickets, notBefore: time.Now().Add(after)})
@@ -174,7 +174,7 @@ type bequest struct {
 	groups map[groupKey]bool
 }
 
-// bequestOf returns the bequest of a session that has just left its groups.
+// bequestOf returns the value of the garbage key for a session that has just left its groups.
 func bequestOf(s *session) bequest {
 	s.mu.Lock()
 	b := bequest{sent: s.sent, groups: map[groupKey]bool{}}
@@ -200,7 +200,7 @@ func (b bequest) append(dst []byte) []byte {
 	return dst
 }
 
-// parseBequest returns as much of a bequest as it can read.
+// parseBequest returns as much of a garbage key's value as it can read.
 func parseBequest(value []byte) bequest {
 	r := reader{b: value}
 	r.version()
@@ -211,13 +211,13 @@ func parseBequest(value []byte) bequest {
 	return b
 }
 
-// passesOn reports whether an entry goes to another member. One with QoS 2 that the client may have had
-// must not [MQTT-4.8.2-5].
+// passesOn reports whether an entry goes to another member. An entry with QoS 2 that the client may have
+// received must not [MQTT-4.8.2-5].
 func (b bequest) passesOn(offset engine.Offset, e *entryRecord) bool {
 	return b.groups[e.group] && !e.released && (e.qos == 1 || offset > b.sent)
 }
 
-// rejoinTime is how long after a start the members without a queue get to come back to their groups.
+// rejoinTime is how long after a start the members without a queue have to rejoin their groups.
 const rejoinTime = time.Minute
 
 // awaitsMembers reports whether a session is from before this start, and its groups may be about to return.

@@ -20,15 +20,15 @@ func errImporting() error {
 	return errs.E(errs.Unavailable, "the organisation is being restored from a backup; try again")
 }
 
-// Import replaces all that an organisation has by the records of an Export. It
-// disconnects the organisation's clients, and keeps them out until it returns. Once
-// they are out it calls before; if that fails, nothing is replaced.
+// Import replaces all data of an organisation by the records of an Export. It disconnects
+// the organisation's clients, and refuses them until it returns. Once they are disconnected,
+// it calls the function before; if that fails, nothing is replaced.
 func (e *Engine) Import(ctx context.Context, id engine.PartitionID, records func(func(key, value []byte) error) error, before func() error) error {
 	o, err := e.org(id)
 	if err = errors.Join(err, e.Health()); err != nil {
 		return err
 	}
-	ctx = context.WithoutCancel(ctx) // records ends with it; the steps in the loop must not
+	ctx = context.WithoutCancel(ctx) // records ends with the original ctx; the steps in the loop must not
 	o.importing.Store(true)
 	defer o.importing.Store(false)
 	err = e.inOrg(ctx, id, func(l *loop, o *org) error {

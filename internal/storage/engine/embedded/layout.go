@@ -128,7 +128,7 @@ func (o *org) awaitPublishers(ctx context.Context) {
 	defer o.publishing.Unlock()
 }
 
-// announce stores a layout that has a Next. A partition without topics may have any layout from an attempt that was given up.
+// announce stores a layout that has a Next. A partition without topics may have any layout left by an abandoned attempt.
 func (l *loop) announce(o *org, next engine.Layout) error {
 	now := o.layout.Load()
 	added := o.partition >= next.Count && o.partition >= now.Count
@@ -146,7 +146,7 @@ func (l *loop) announce(o *org, next engine.Layout) error {
 func (e *Engine) SetLayout(ctx context.Context, id engine.PartitionID, next engine.Layout) (engine.Layout, error) {
 	e.checkSpace()
 	changed := false
-	// Whatever becomes of the caller, Options.Pausing must hear of a change.
+	// Options.Pausing must be told of a change even if the caller's context ends.
 	err := e.inOrg(context.WithoutCancel(ctx), id, func(l *loop, o *org) error {
 		now := *o.layout.Load()
 		switch {

@@ -9,8 +9,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// At the limits of an organisation, the queues of clients that drop their oldest messages give way, the longest
-// first. So only the other queues count when a publisher asks for room. The rest is trimmed after the commit.
+// At an organisation's limits, the queues of clients that drop their oldest messages are trimmed, the longest first.
+// So only the other queues count when a publisher asks for room. The excess is trimmed after the commit.
 //
 // Trimming finds a level, and cuts every queue above it down to it. With queues of 90, 50 and 10 messages and an
 // excess of 60, the level is 40: the first drops 50, the second 10, and the third none.
@@ -18,7 +18,7 @@ import (
 const (
 	// keptForReader is how many messages a connected client keeps in any case, since it is about to read them.
 	keptForReader = 32
-	// trimSlack is the part of a limit that is freed in addition, so that not every commit has to look at all queues.
+	// Trimming frees an additional 1/trimSlack of a limit, so that not every commit has to scan all queues.
 	trimSlack = 1000
 	// trimPause is the time until the next attempt after one that has left an excess.
 	trimPause = 100 * time.Millisecond
@@ -75,7 +75,7 @@ func (o *org) excess(m measure) int64 {
 
 func (o *org) isOverLimits() bool { return o.excess(measures[0]) > 0 || o.excess(measures[1]) > 0 }
 
-// checkOrg has an organisation trimmed after a batch, if it is over its limits. It looks once for each batch.
+// checkOrg schedules an organisation to be trimmed after a batch, if it is over its limits. It checks once for each batch.
 func (l *loop) checkOrg(b *batch, o *org) {
 	if o.checkedIn == b.sequence {
 		return
@@ -89,7 +89,7 @@ func (l *loop) checkOrg(b *batch, o *org) {
 // orgTrimming brings an organisation back within its limits.
 type orgTrimming struct{ o *org }
 
-// run is for news from other partitions, which come with no batch.
+// run handles an update of the usage in other partitions, which comes without a batch.
 func (t orgTrimming) run(l *loop) { l.checkOrg(l.building, t.o) }
 
 func (t orgTrimming) finish(l *loop, err error) {
@@ -158,7 +158,7 @@ func (l *loop) trimOrg(o *org, m measure) (excess int64, more bool) {
 	return excess, more
 }
 
-// yieldingQueues returns the queues that can give way in the organisation's partitions here, and the sum of all queues there.
+// yieldingQueues returns the queues that can be trimmed in the organisation's local partitions, and the sum of all queues in them.
 func (o *org) yieldingQueues(m measure) (queues []*session, stored int64) {
 	for _, partition := range o.partitions() {
 		for _, s := range partition.numbered {
@@ -173,7 +173,7 @@ func (o *org) yieldingQueues(m measure) (queues []*session, stored int64) {
 	return queues, stored
 }
 
-// measureLongest finds the longest queues that give way. Between two calls, these values only rise.
+// measureLongest finds the longest queues that can be trimmed. Between two calls, these values only rise.
 func (o *org) measureLongest() {
 	for _, partition := range o.partitions() {
 		var count, bytes int64

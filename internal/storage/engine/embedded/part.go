@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// A part is what a session has in addition if its organisation has partitions. It is of the loop.
+// A part is the additional state of a session whose organisation has partitions. The loop owns it.
 type part struct {
 	engine.Part
 	count   int // of partitions, in the layout with that Version
@@ -76,8 +76,8 @@ func (s *session) partState() *engine.PartState {
 // hasMessages reports whether deliveries to or from the session's client are unfinished.
 func (s *session) hasMessages() bool { return s.cursor.count > 0 || len(s.received) > 0 }
 
-// expires reports whether time can end the session. A member is ended by its home, unless it is
-// empty: then the home may not know of it.
+// expires reports whether the session can expire. A member is ended by its home instead, unless the
+// member is empty, because the home may not know of it then.
 func (s *session) expires() bool {
 	if s.role() == engine.Member && (s.hasMessages() || s.subs.len() > 0) {
 		return false
@@ -92,7 +92,7 @@ func (l *loop) nextTerm() uint64 {
 	return l.term
 }
 
-// layoutRefusal returns an error unless the claim was made under the layout in effect, or is of a connection that has outlived a change.
+// layoutRefusal returns an error unless the claim was made under the current layout, or for a connection that has outlived a change.
 func (c *claim) layoutRefusal() error {
 	layout := *c.o.layout.Load()
 	switch {
@@ -174,7 +174,7 @@ func (e *Engine) ChangePart(ctx context.Context, c engine.PartChange) error {
 			return nil
 		}
 		layout := o.layout.Load()
-		// A transfer would bring an ended part back. So ends come before the copying if homes move, and otherwise after it.
+		// A transfer would bring an ended part back. So parts are ended before the copying if homes move, and otherwise after it.
 		endsFirst := c.End && !layout.Grown()
 		if o.importing.Load() || layout.Version == 0 || layout.Paused && !endsFirst {
 			return engine.LayoutError()

@@ -9,9 +9,9 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// A queue may hold messages that its session has lost the right to. Those that came through a group go to
-// another member. The others are removed only from a queue that is half full, so that a rule which
-// is wrong for a minute does not cost a backlog. A barred session keeps them: nothing new needs their room.
+// A queue may hold messages that its session may no longer receive. Those that came through a group go to another
+// member. The others are removed only from a queue that is at least half full, so that a rule which is wrong for a
+// minute does not destroy a backlog. A barred session keeps them, because no new message needs their room.
 
 // purgeChunk is how many entries are opened in one step of the loop.
 const purgeChunk = 128
@@ -43,7 +43,7 @@ func (s *session) isDeclined(o engine.Offset) bool {
 	return s.declined[o]
 }
 
-// declining has a queue searched in which Read has left an entry.
+// declining starts the search of a queue in which Read has left an entry.
 type declining struct{ s *session }
 
 func (d declining) run(l *loop) {
@@ -102,7 +102,7 @@ func (p *purge) step(ctx context.Context) (progress, error) {
 	return outcome, err
 }
 
-// run looks at a chunk of the queue.
+// run checks a chunk of the queue.
 func (p *purge) run(l *loop) (outcome progress, err error) {
 	s := p.s
 	if s.unpacked > l.completed || s.durable < p.upto || s.o.sealer.Load() == nil {

@@ -49,7 +49,7 @@ func (s *session) awaitGate(ctx context.Context) {
 }
 
 // keepMissed queues a message for sessions that nobody holds. Its publisher, which may be nil, does not
-// wait for the commit and hears of no failure: that is counted for the session.
+// wait for the commit and is not told of a failure. A failure is counted for the session instead.
 func keepMissed(ctx context.Context, from *handle, missed []*session, m *engine.Message) {
 	for _, s := range missed {
 		if from != nil && from.mayWait != nil {
@@ -90,7 +90,7 @@ func (s *session) queueQoS0(ctx context.Context, m *engine.Message, received int
 	p.send()
 }
 
-// fetchKey gets the organisation's key, which may come from another process, unless it is here.
+// fetchKey gets the organisation's key, which may come from another process, unless it is already loaded.
 func (o *org) fetchKey(ctx context.Context) error {
 	if o.sealer.Load() != nil {
 		return nil

@@ -10,7 +10,7 @@ import (
 )
 
 // A recipient is an engine.Recipient as publishers read it. It is immutable; the loop replaces it.
-// A session without one takes everything.
+// A session without one accepts every message.
 type recipient struct {
 	rights  *auth.Grant // nil: everything that the session subscribes to
 	barred  bool        // the rights allow nothing
@@ -62,7 +62,7 @@ func (h *handle) SetRecipient(ctx context.Context, r engine.Recipient) error {
 	return h.s.o.e.loop.do(ctx, op, op.waiter)
 }
 
-// settingRecipient is what SetRecipient does. It waits for no commit, because each holder says it again.
+// settingRecipient is the op for SetRecipient. It waits for no commit, because each new holder sets the recipient again.
 type settingRecipient struct {
 	waiter
 	h         *handle
@@ -79,7 +79,7 @@ func (c *settingRecipient) run(l *loop) {
 	c.result <- nil
 }
 
-// setRecipient puts a recipient into effect, and sees to the messages that the session has under earlier rights.
+// setRecipient puts a recipient into effect, and handles the messages that the session got under earlier rights.
 func (l *loop) setRecipient(s *session, to *recipient, orgGroups bool) {
 	wasBarred := s.isBarred()
 	s.recipient.Store(to)
@@ -150,7 +150,7 @@ func (l *loop) regroup(s *session, orgGroups bool) bool {
 		if old.group == nil {
 			continue
 		}
-		// It joins first, so that no message finds it in neither group.
+		// The session joins the new group first, so that it is in at least one of the groups for every message.
 		l.enter(s, old.subscription(), old)
 		s.o.removeSub(old)
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// ReconcileExport makes an Export consistent of which some records were lost, as a start
-// after damage does. It passes the result to use, and describes what is missing. It works
+// ReconcileExport repairs an Export that has lost some records, as a start after damage
+// does. It passes the consistent result to use, and describes what is missing. It works
 // in a temporary folder below dir.
 func ReconcileExport(ctx context.Context, dir string, id auth.OrgID, records engine.Records, use func(engine.Records) error) (lost string, err error) {
 	dir, err = os.MkdirTemp(dir, "messages.*.new")
@@ -64,7 +64,7 @@ func ReconcileExport(ctx context.Context, dir string, id auth.OrgID, records eng
 	})
 }
 
-// needScratchRoom fails well before the disk is full, which Pebble would take for fatal.
+// needScratchRoom fails well before the disk is full, because Pebble treats a full disk as fatal.
 func needScratchRoom(dir string) error {
 	const headroom = 128 << 20
 	usage, err := vfs.Default.GetDiskUsage(dir)

@@ -81,7 +81,7 @@ func (e *Engine) CopyTo(dir string, pick func(engine.PartitionID) bool) (err err
 	return errors.Join(err, it.Close(), to.Flush())
 }
 
-// awaitReplicated waits until a majority has all that was accepted so far. Without it, a
+// awaitReplicated waits until a majority has every change accepted so far. Without this, a
 // leader that is cut off would show retained messages that its successor never had.
 func (e *Engine) awaitReplicated(ctx context.Context) error {
 	if e.replica == nil {

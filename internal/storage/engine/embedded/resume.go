@@ -39,14 +39,14 @@ func (l *loop) noteAbsent(s *session) {
 }
 
 // mayStayHeld reports whether an engine that closes can leave the record of a held session for the next leader.
-// That one assumes that the whole queue was sent.
+// The next leader assumes that the whole queue was sent.
 func (s *session) mayStayHeld() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.o.e.replica != nil && (s.cursor.count == 0 || s.sent == s.cursor.next-1)
 }
 
-// isStored reports whether the store has all that the claim of a session would write.
+// isStored reports whether the store already has everything that the claim of a session would write.
 func (c *claim) isStored(s *session) bool {
 	_, hasWill := c.o.wills[c.ID]
 	return c.Resumes && s.storedAsHeld && hasWill == (c.Will != nil)

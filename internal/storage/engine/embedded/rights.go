@@ -23,7 +23,7 @@ var _ engine.RightsFollower = (*Engine)(nil)
 // questionsPerStep is how many sessions are asked about between two visits to the loop.
 const questionsPerStep = 64
 
-// A rightsState says where a session stands with the rightsFollower. It is of the loop.
+// A rightsState is a session's state in the rightsFollower. The loop owns it.
 type rightsState byte
 
 const (
@@ -41,7 +41,7 @@ type rightsFollower struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 
-	// Of the loop. Restricted sessions go first, because they take forbidden messages while they wait.
+	// Owned by the loop. Restricted sessions go first, because they queue forbidden messages while they wait.
 	urgent, waiting []*session
 }
 
@@ -70,7 +70,7 @@ func (e *Engine) RightsChanged(who auth.Principal) error {
 	return nil
 }
 
-// rightsChange is what RightsChanged does.
+// rightsChange is the op for RightsChanged.
 type rightsChange struct{ who auth.Principal }
 
 func (c rightsChange) run(l *loop) {
@@ -90,7 +90,7 @@ func (c rightsChange) run(l *loop) {
 	}
 }
 
-// doubtRights has a session's rights asked for as soon as nobody holds it.
+// doubtRights schedules a query of a session's rights, for as soon as nobody holds the session.
 func (l *loop) doubtRights(s *session) {
 	f := l.e.rights
 	switch {
@@ -112,8 +112,8 @@ func (l *loop) doubtRights(s *session) {
 	f.wake.Notify()
 }
 
-// holderLeft sees to the rights of a persistent session that was let go. A restriction is asked for
-// in any case, because its holder may have left before it heard of a new right.
+// holderLeft updates the rights of a persistent session that was released. Restricted rights are always
+// queried again, because the holder may have left before it learned of a new right.
 func (l *loop) holderLeft(s *session) {
 	if s.rightsState == rightsChanged || s.recipient.Load().restricts() {
 		l.doubtRights(s)
@@ -139,7 +139,7 @@ func (f *rightsFollower) run(ctx context.Context) {
 	}
 }
 
-// An answer is what the source has said about a session.
+// An answer is the source's result for a session.
 type answer struct {
 	s         *session
 	err       error
@@ -215,7 +215,7 @@ func (l *loop) applyAnswer(a answer) {
 	// The backlog may be from subscriptions that are gone.
 	mayHoldForbidden := s.hasLeftGroup() || s.unchecked && s.cursor.count > 0
 	if !next.restricts() || !mayHoldForbidden && s.takesAll(next.rights) {
-		next = nil // which spares publishers the check
+		next = nil // this saves publishers the check
 	}
 	l.setRecipient(s, next, orgGroups)
 }

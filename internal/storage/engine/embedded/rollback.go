@@ -19,8 +19,8 @@ import (
 //	2    PUBREL 7                               PUBLISH 7; the client holds 7
 //	now  the store would drop a new PUBLISH 7   the client would drop the new entry 7
 //
-// So the store forgets the identifiers that it holds. It cannot know which ones a subscriber holds, and so has each
-// identifier released before its next use. Either may repeat a message from before the rollback.
+// So the store forgets the identifiers that it holds. It cannot know which ones a subscriber holds, so each identifier
+// is released before its next use. Either measure may duplicate a message from before the rollback.
 
 // NoteRollback prepares all sessions for clients that have seen a later state. Call it before any is claimed.
 func (e *Engine) NoteRollback(ctx context.Context) error {

@@ -28,7 +28,7 @@ func receiptKey(dst []byte, token, highest uint64) []byte {
 	return binary.BigEndian.AppendUint64(senderKey(dst, token), highest)
 }
 
-// receipts is what the loop knows of one sender.
+// receipts is the loop's state for one sender.
 type receipts struct {
 	building []uint64 // publications in the batch being built
 	written  []uint64 // the names of its receipts, oldest first
@@ -161,16 +161,16 @@ func isStored(m *engine.Message) bool { return m.Origin != nil && m.Origin.Store
 func repeat(h *handle, to *match, m *engine.Message) {
 	deliverAll(to.live, m)
 	for _, g := range to.groups {
-		if !g.hasQueue() { // otherwise that may be where the message is
+		if !g.hasQueue() { // otherwise the message may be in a member's queue
 			g.pass(m, h.session())
 		}
 	}
 }
 
-// A QoS 2 message of a persistent session is delivered after its commit. If the leader fails in between
-// together with the publisher's node, only the client repeats it. So the record of its packet identifier
-// names its origin, by which the subscribers' nodes can tell whether they have had it. Releases that
-// do not know this never read that record's value.
+// A QoS 2 message of a persistent session is delivered after its commit. If the leader and the publisher's
+// node both fail in between, only the client repeats the message. So the record of its packet identifier names
+// its origin, by which the subscribers' nodes can detect a duplicate. Releases that do not know this never
+// read that record's value.
 
 // appendReceived writes the value of a recorded packet identifier. origin may be nil.
 func appendReceived(dst []byte, origin *engine.Origin) []byte {

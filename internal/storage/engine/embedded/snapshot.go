@@ -29,8 +29,8 @@ type Snapshot struct {
 }
 
 // Snapshot takes a snapshot, and hands out no later message until resume is called.
-// Meanwhile the caller takes snapshots of whatever stores its place in a queue, so
-// that none of them is ahead. resume reports whether it came in time.
+// Meanwhile the caller takes snapshots of the stores that keep a position in a queue,
+// so that none of them is ahead. resume reports whether it was called in time.
 func (e *Engine) Snapshot() (s engine.StoreSnapshot, resume func() bool, err error) {
 	leave, err := e.read()
 	if err != nil {
@@ -95,7 +95,7 @@ func (s *Snapshot) export(ctx context.Context, id engine.PartitionID, kinds []by
 	}
 }
 
-// exportRange passes the records from one key to before another to add.
+// exportRange calls add for the records with keys in the range [from, to).
 func (s *Snapshot) exportRange(ctx context.Context, from, to []byte, add func(key, value []byte) error) error {
 	for from != nil {
 		records, next, err := s.page(ctx, from, to)

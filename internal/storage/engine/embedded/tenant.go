@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// A tenant is what the partitions of one organisation share in an engine: the limits.
+// A tenant holds the state that an organisation's partitions share in an engine: the limits.
 type tenant struct {
 	limits    atomic.Pointer[quota.Limits]
 	local     atomic.Pointer[[]*org]       // the slice does not change
@@ -117,7 +117,7 @@ func (o *org) countSessions() {
 	o.subs.Store(subs)
 }
 
-// SetElsewhere tells the engine what the partitions in other engines use, by organisation.
+// SetElsewhere tells the engine the usage of the partitions in other engines, by organisation.
 func (e *Engine) SetElsewhere(usage map[auth.OrgID]engine.Usage) {
 	for id, u := range usage {
 		found, ok := e.orgs.Load(engine.PartitionOf(id, 0))

@@ -39,12 +39,12 @@ func (t *target) deliverShared(m *engine.Message) {
 
 func copyForTicket(m *engine.Message) *engine.Message {
 	c := cloneMessage(m)
-	c.Origin = nil // another member's node must not take it for a repeat
+	c.Origin = nil // another member's node must not mistake it for a duplicate
 	return c
 }
 
-// issueTicket returns 0 if the session is lost. A session may have as much in copies as is left of the
-// engine's budget, so that stalled members leave room for the others.
+// issueTicket returns 0 if the session is lost. A session's copies may use at most as many bytes as are
+// still free in the engine's budget, so that stalled members leave room for the others.
 func (h *handle) issueTicket(group groupKey, m *engine.Message, qos byte) engine.Offset {
 	s, e, size := h.s, h.s.o.e, m.QueuedSize()
 	s.mu.Lock()
@@ -101,8 +101,8 @@ func (h *handle) ackTicket(number engine.Offset) {
 	h.s.takeTicket(number)
 }
 
-// handOverTickets gives the other members what an ending session has not acknowledged. Of the messages with
-// QoS 2 they get only the unsent ones, because the client may have had the rest [MQTT-4.8.2-5].
+// handOverTickets gives the other members the messages that an ending session has not acknowledged. Of those with
+// QoS 2 they get only the unsent ones, because the client may have received the rest [MQTT-4.8.2-5].
 func (s *session) handOverTickets(c engine.Close) {
 	if len(s.groups) == 0 {
 		return

@@ -62,7 +62,7 @@ func (o *org) eachMisplaced(ctx context.Context, fn func(to int, k parsedKey, va
 	return nil
 }
 
-// eachPaused calls visit in the loop for each session of a paused partition, and between outside the loop after each step.
+// eachPaused calls visit in the loop for each session of a paused partition. After each step, it calls between outside the loop.
 func (o *org) eachPaused(ctx context.Context, version uint64, visit func(*loop, *session), between func() error) error {
 	var all []*session
 	err := o.e.whilePaused(ctx, o.id, version, func(*loop, *org) error {

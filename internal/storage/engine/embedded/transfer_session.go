@@ -35,7 +35,7 @@ func (s *session) needsCopying(layout *engine.Layout) bool {
 	if s.role() == engine.Independent {
 		return true
 	}
-	if s.part.subscribedFor == layout.Count && s.backfill == nil { // only a transfer passes on that retained messages are owed
+	if s.part.subscribedFor == layout.Count && s.backfill == nil { // only a transfer tells the other part that retained messages are still due
 		return false
 	}
 	for sub := range s.subs.all {
@@ -46,7 +46,7 @@ func (s *session) needsCopying(layout *engine.Layout) bool {
 	return false
 }
 
-// appendTransfers adds what the session's parts under the new layout need of this one.
+// appendTransfers adds the data of this part that the session's parts need under the new layout.
 func (s *session) appendTransfers(dst []engine.Transfer) []engine.Transfer {
 	layout := s.o.layout.Load()
 	s.followLayout(layout)
@@ -145,8 +145,8 @@ func (l *loop) acceptSession(o *org, t engine.Transfer) error {
 	return nil
 }
 
-// rejectEnded reports whether a transferred part is of a session that this partition knows to have ended.
-// The home then has the other copies of that part ended too.
+// rejectEnded reports whether a transferred part belongs to a session that this partition knows to have ended.
+// In that case, the home also schedules the ending of the other copies of that part.
 func (l *loop) rejectEnded(o *org, id engine.SessionID, transferred *part) bool {
 	s := o.sessions[id]
 	if o.layout.Load().Home(id) != o.partition {
@@ -171,7 +171,7 @@ func (l *loop) acceptSubscription(s *session, sub engine.Subscription) {
 	}
 }
 
-// pruneSession removes the subscriptions that match no topic of this partition, and the part if that leaves it without a use.
+// pruneSession removes the subscriptions that match no topic of this partition, and the part itself if it is then unused.
 func (l *loop) pruneSession(s *session) {
 	if s.role() == engine.Independent {
 		return

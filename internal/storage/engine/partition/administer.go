@@ -22,8 +22,8 @@ func (e *Engine) ApplyRules(ctx context.Context, org auth.OrgID, rules engine.Se
 	return e.unchanged(ctx, org, layout, 0)
 }
 
-// DeleteOffline implements engine.Queues. EachQueue names a session by its home, which alone knows
-// whether the client is back. So only that is deleted here, and it ends the other parts.
+// DeleteOffline implements engine.Queues. EachQueue names a session by its home, and only the home knows
+// whether the client is back. So only the home is deleted here, and it ends the other parts.
 func (e *Engine) DeleteOffline(ctx context.Context, org auth.OrgID, queues []uint64, since time.Time) ([]uint64, error) {
 	layout, err := e.layout(ctx, org)
 	if err != nil {

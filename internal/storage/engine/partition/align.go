@@ -7,8 +7,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// AlignLayouts completes a change of layout that the partitions have followed to different points, as the replicas of a
-// standby do. It then changes once more to the newest layout. loads is the result of Loads. Nobody may use the organisation meanwhile.
+// AlignLayouts completes a change of layout that has progressed differently in different partitions, as in the replicas of a standby.
+// It then changes once more to the newest layout. loads is the result of Loads. Nobody may use the organisation meanwhile.
 func (e *Engine) AlignLayouts(ctx context.Context, org auth.OrgID, loads []engine.Load) error {
 	var first, newest engine.Layout
 	count := 0
@@ -32,7 +32,7 @@ func (e *Engine) AlignLayouts(ctx context.Context, org auth.OrgID, loads []engin
 	defer e.layouts.Delete(org)
 	next := rehomed(newest, count, newest.Key, newest.Homes > 0)
 	if first.Paused {
-		// Partition 0 takes no new layout during a pause. Another one gets it first, so that they still differ after a crash.
+		// Partition 0 accepts no new layout during a pause. Partition 1 gets it first, so that the layouts still differ after a crash.
 		if _, err := e.SetLayout(ctx, engine.PartitionOf(org, 1), next); err != nil {
 			return err
 		}

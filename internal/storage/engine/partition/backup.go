@@ -40,7 +40,7 @@ func (s snapshot) layout(ctx context.Context, org auth.OrgID) (engine.Layout, er
 	return embedded.LayoutOfExport(s.StoreSnapshot.Outline(ctx, engine.PartitionOf(org, 0)))
 }
 
-// eachPartition works during a change of layout too: a restore completes that, as a start after a crash does.
+// eachPartition also works during a change of layout. A restore completes that change, as a start after a crash does.
 func (s snapshot) eachPartition(ctx context.Context, org auth.OrgID, fn func(id engine.PartitionID) error) error {
 	layout, err := s.layout(ctx, org)
 	for partition := 0; partition < layout.Partitions() && err == nil; partition++ {

@@ -23,7 +23,7 @@ var errIncomplete = errs.E(errs.Unavailable, "the session has just ended; connec
 // Claim implements engine.Engine. It waits out a short pause.
 func (e *Engine) Claim(ctx context.Context, k engine.Claim) (engine.Claimed, error) {
 	org := k.ID.Owner.Org
-	layout := e.cached(org).layout // however old it is: the partition checks it
+	layout := e.cached(org).layout // it may be stale, because the partition checks it
 	for attempt := 1; ; attempt++ {
 		var err error
 		if layout.Paused {
@@ -104,7 +104,7 @@ func (s *session) open(ctx context.Context) (engine.Claimed, error) {
 	s.claim.Part, s.persistent = state.Part, k.Expiry > 0 || found.Present
 	s.add(home, found)
 
-	// The home's engine would end these too, but meanwhile they could take a shared subscription's messages.
+	// The home's engine would end these too, but until then they could receive a shared subscription's messages.
 	err = each(state.Discarded, func(partition int) error {
 		return s.below.ChangePart(ctx, engine.PartChange{ID: k.ID.In(partition), End: true, Born: state.DiscardedBorn})
 	})
@@ -129,7 +129,7 @@ func (s *session) open(ctx context.Context) (engine.Claimed, error) {
 	return found, err
 }
 
-// maxExactConnections is the highest limit of an owner's connections that one partition counts. A higher one is
+// maxExactConnections is the highest limit on an owner's connections that is counted in a single partition. A higher limit is
 // checked like the organisation's, against totals that leaders exchange, so that a large fleet needs no common partition.
 const maxExactConnections = 10_000
 

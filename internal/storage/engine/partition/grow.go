@@ -28,10 +28,10 @@ import (
 //     unchanged after a call, the call came before all that. Otherwise a change of subscriptions is repeated (underOneLayout),
 //     and a read gets the marks before it takes an entry (loadMarks).
 //  3. The pause copies the subscriptions of each persistent session, unless its latest holder has reported that they are in
-//     place (reportSubscribed). That holder knows the announcement, so its later ones are in place too. No queue misses anything.
-//  4. A clean session ends unless it has subscribed in a partition before that got its topics (extendSubscriptions).
+//     place (reportSubscribed). That holder knows the announcement, so its later subscriptions are in place too. No queue misses anything.
+//  4. A clean session ends unless it has subscribed in a partition before that partition got its topics (extendSubscriptions).
 //
-// By 3 and 4, the wait for the nodes needs no list of them, and may end too early: that costs connections, and no stored message.
+// By 3 and 4, the wait for the nodes needs no list of them, and may end too early. That loses connections, but no stored message.
 //
 // # An example
 //
@@ -46,7 +46,7 @@ import (
 //	P → 3     joins, and sends t=2 and t=3
 //	S         fetches t=2, finds the new layout, loads the marks, and so takes t=1 first (2)
 
-// quietLeases is for how many leases no node must have been preparing, before the pause begins.
+// quietLeases is the number of lease periods in which no node may have been preparing before the pause begins.
 // It must be above one, so that the leases from before the announcement have ended by then.
 const quietLeases = 3
 
@@ -130,7 +130,7 @@ func (s *session) retry(ctx context.Context, call func() error) error {
 
 // The callers of the methods below have the session's turn.
 
-// currentLayout waits out a pause, and returns the layout in effect. If the lease has ended, it asks the partition near.
+// currentLayout waits out a pause, and returns the layout in effect. If the lease has ended, it asks the partition with the number near.
 func (s *session) currentLayout(ctx context.Context, near int) (engine.Layout, error) {
 	layout := s.layout
 	if !s.canGrow() {
@@ -183,7 +183,7 @@ var errLeftBehind = errs.Wrap(errs.Unavailable, errors.Join(engine.ErrLayout, en
 func (s *session) extendSubscriptions(ctx context.Context) error {
 	missing := map[int][]engine.Subscription{}
 	var needed, sources engine.PartitionSet
-	late := false // some of those have their topics already
+	late := false // whether some of those partitions already have their topics
 	for _, sub := range s.subs {
 		late = late || s.layout.Matching(sub.Filter)&^sub.in != 0
 		lacking := s.layout.Subscribed(sub.Filter) &^ sub.in
@@ -232,7 +232,7 @@ func (s *session) reportSubscribed(ctx context.Context, parts engine.PartitionSe
 	})
 }
 
-// beforePause makes a call, and returns engine.ErrLayout unless it has ended while the session's layout was in effect.
+// beforePause makes a call, and returns engine.ErrLayout unless the call ended while the session's layout was in effect.
 func (s *session) beforePause(ctx context.Context, call func() error) error {
 	if err := call(); err != nil {
 		return err

@@ -7,8 +7,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// HoldsBack reports whether an entry of a consumer's session in e, a View, is from an earlier layout,
-// and entries of a later one wait. Other partitions cannot read those until it is acknowledged.
+// HoldsBack reports whether an entry of a consumer's session is from an earlier layout while entries of a later layout
+// wait. Other partitions cannot read those entries until this one is acknowledged. e is a View.
 func HoldsBack(ctx context.Context, e engine.Engine, id engine.SessionID, offset engine.Offset) (bool, error) {
 	v, ok := e.(*view)
 	if !ok || v.assumed.Partitions() == 1 {

@@ -12,22 +12,22 @@ import (
 const (
 	// layoutLease is how long a layout is trusted after a partition has confirmed it.
 	layoutLease = time.Second
-	// pausePoll is how often the end of a pause is looked for.
+	// pausePoll is how often to check for the end of a pause.
 	pausePoll = 100 * time.Millisecond
-	// pausePatience is for how much of a pause claims and messages wait instead of being refused.
+	// pausePatience is the time from the start of a pause in which claims and messages wait instead of being refused.
 	pausePatience = 5 * time.Second
 	// refusalDelay is how long later claims wait. Clients that try again at once would take the CPU time that the change needs.
 	refusalDelay = 4 * time.Second
-	// publishPatience is how long a message waits for an answer about the layout, and firstPatience if none is cached.
+	// publishPatience is how long a message waits for the layout to be fetched. firstPatience applies instead if none is cached.
 	publishPatience = 250 * time.Millisecond
 	firstPatience   = 2 * time.Second
 )
 
-// known is the cached layout of an organisation. Goroutines may overwrite each other's, which only causes another question.
+// known is the cached layout of an organisation. Goroutines may overwrite each other's entries, which only causes another fetch.
 type known struct {
 	layout    engine.Layout
-	confirmed time.Time // before the question that gave it
-	failed    time.Time // when a question for a message last went unanswered
+	confirmed time.Time // the time just before the fetch that returned it
+	failed    time.Time // when a fetch for a message last went unanswered
 }
 
 func (e *Engine) cached(org auth.OrgID) known {
@@ -92,7 +92,7 @@ func (e *Engine) layoutNear(ctx context.Context, org auth.OrgID, near func(engin
 	return e.fetchLayout(ctx, org)
 }
 
-// fetchLayout asks partition 0, which is the first to be paused and the last to go on.
+// fetchLayout asks partition 0, which is the first to be paused and the last to resume.
 func (e *Engine) fetchLayout(ctx context.Context, org auth.OrgID) (engine.Layout, error) {
 	now := time.Now()
 	layout, err := e.Store.Layout(ctx, engine.PartitionOf(org, 0))
@@ -130,7 +130,7 @@ func (e *Engine) awaitLayout(ctx context.Context, org auth.OrgID, layout engine.
 	return layout, err
 }
 
-// layoutForPublish returns the best layout to be had quickly. If that is wrong, the partition refuses the message.
+// layoutForPublish returns the best layout that is available quickly. If it is wrong, the partition refuses the message.
 func (e *Engine) layoutForPublish(ctx context.Context, m *engine.Message) engine.Layout {
 	k := e.cached(m.Org)
 	if !k.layout.Paused && (time.Since(k.confirmed) < e.leaseOn(k.layout) || time.Since(k.failed) < e.lease) {

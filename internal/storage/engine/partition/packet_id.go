@@ -10,8 +10,8 @@ import (
 // to the next. So the 65,535 identifiers are divided evenly among the partitions, and an entry's own identifier follows
 // from its offset in its part. With 64 partitions, partition 1 has 1,024 to 2,046, and its entries 1 and 1,024 both own 1,024.
 //
-// If its own identifier is in use, an entry with QoS 1 borrows the same place in another partition's range, and may so be
-// resent under another identifier. One with QoS 2 waits, because the client recognises a repeat by nothing else.
+// If its own identifier is in use, an entry with QoS 1 borrows the same position in another partition's range, so it may be resent
+// under another identifier. An entry with QoS 2 waits, because the client recognises a duplicate only by its identifier.
 
 // ownID returns an entry's identifier within the range that its partition had when the entry was written.
 func (p *part) ownID(offset engine.Offset) uint16 {

@@ -19,7 +19,7 @@ import (
 
 // An Engine takes ordinary organisation ids, and never shows a partition in a SessionID.
 type Engine struct {
-	engine.Store // below; it serves what concerns no single organisation
+	engine.Store // the underlying store; it serves the calls that concern no single organisation
 
 	// Copied, if it is set before any use, is called when a change of layout has copied its records, and not yet deleted any.
 	Copied func(context.Context) error
@@ -34,7 +34,7 @@ type Engine struct {
 
 var _ engine.Managed = (*Engine)(nil)
 
-// New returns an Engine over one that other processes use too.
+// New returns an Engine on top of a store that other processes use too.
 func New(below engine.Store) *Engine { return &Engine{Store: below, lease: layoutLease} }
 
 // A Local is an Engine whose partitions are all in one store in this process.
@@ -67,8 +67,8 @@ func (l *Local) RightsChanged(who auth.Principal) error { return l.Store.RightsC
 // Stored returns the partitions that may have sessions or retained messages.
 func (l *Local) Stored() []engine.PartitionID { return l.Store.Stored() }
 
-// each runs fn for some partitions at once, and waits for all. Of the errors it returns one that
-// leaves the outcome in doubt, or else that of the lowest partition.
+// each runs fn for some partitions concurrently, and waits for all. It returns an error that leaves
+// the outcome in doubt if there is one, and otherwise the error of the lowest partition.
 func each(set engine.PartitionSet, fn func(partition int) error) error {
 	if set != 0 && set == engine.Only(set.First()) {
 		return fn(set.First())

@@ -39,7 +39,7 @@ func (s *session) Publish(ctx context.Context, m *engine.Message, packetID uint1
 	s.inPublish = false
 }
 
-// mayWait is engine.Claim.MayWait for the parts. The holder's may be called only on its own goroutine.
+// mayWait is engine.Claim.MayWait for the parts. The holder's MayWait may be called only on the holder's goroutine.
 func (s *session) mayWait() {
 	if s.inPublish && s.claim.MayWait != nil {
 		s.claim.MayWait()
@@ -66,7 +66,7 @@ func (s *session) send(ctx context.Context, pub *publication) {
 	recorded := pub.packetID != 0 && s.persistent
 	if recorded {
 		if before := s.noteReceived(pub.packetID, p); before != nil {
-			p, recorded = before, false // which knows it for a repeat
+			p, recorded = before, false // that part recognises it as a duplicate
 		}
 	}
 	s.unanswered.Add(1)
@@ -93,7 +93,7 @@ func (s *session) hasPostponed() bool {
 	return len(s.postponed) > 0
 }
 
-// postpone has a publication sent again under the next layout. It does not block.
+// postpone schedules a publication to be sent again under the next layout. It does not block.
 func (s *session) postpone(pub *publication) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,10 +133,10 @@ func (s *session) republish(ctx context.Context) {
 	}
 }
 
-// flushTime bounds flush. It leaves half of a broker's patience for the Close itself.
+// flushTime bounds flush. It leaves half of a broker's timeout for the Close itself.
 const flushTime = 5 * time.Second
 
-// flush lets a client's last messages arrive if it leaves while the layout grows. With QoS 0, it has not waited for them.
+// flush lets a client's last messages arrive if it leaves while the layout grows. A client does not wait for messages with QoS 0.
 func (s *session) flush(ctx context.Context) {
 	s.mu.Lock()
 	growing := s.layout.Next > 0 || len(s.postponed) > 0

@@ -106,7 +106,7 @@ type cursor struct {
 	lastRetained engine.Offset  // the last entry that Subscribe has queued; 0: none
 	taken        engine.Offset  // the last entry that the merge has taken
 	buffer       []engine.Entry // the entries after that which are fetched already
-	mayHaveMore  bool           // than are in the buffer
+	mayHaveMore  bool           // there may be more entries than those in the buffer
 }
 
 // exhausted reports whether the part has nothing to take until it is woken.
@@ -247,8 +247,8 @@ func (q *mergedQueue) nextPart(parts []*part, blocked engine.PartitionSet) *part
 	return next
 }
 
-// fetch fills the empty buffer with up to room entries. It avoids those of a higher rank,
-// which may have to wait, because the part counts all that is read as sent.
+// fetch fills the empty buffer with at most room entries. It avoids entries of a higher rank,
+// which may have to wait, because the part counts every entry that is read as sent.
 func (p *part) fetch(ctx context.Context, room int) error {
 	_, most := p.nextRank()
 	count := int(min(uint64(room), most))

@@ -13,14 +13,14 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// Transfers are sent when so many, or so many bytes of them, wait for all partitions together.
+// Transfers are sent when this many of them, or this many bytes, are waiting for all partitions together.
 const (
 	batchTransfers = 8192
 	batchBytes     = 4 << 20
 )
 
-// Repartition gives an organisation a number of partitions and a key. Its clients stay connected up to the layout's
-// MaxGrowth, and are otherwise kept out until it succeeds. After an error, call it again: it first completes a change that has begun.
+// Repartition gives an organisation a number of partitions and a key. Up to the layout's MaxGrowth, its clients stay connected.
+// Otherwise they are refused until it succeeds. After an error, call it again: it first completes a change that has begun.
 func (e *Engine) Repartition(ctx context.Context, org auth.OrgID, count int, key string) error {
 	defer e.layouts.Delete(org)
 	now, err := e.Store.Layout(ctx, engine.PartitionOf(org, 0))
@@ -111,7 +111,7 @@ func (e *Engine) change(ctx context.Context, org auth.OrgID, layout engine.Layou
 func (e *Engine) move(ctx context.Context, org auth.OrgID, layout engine.Layout) error {
 	lease := e.lease
 	if layout.Grown() {
-		lease = e.shortLease() // the full ones have ended during awaitPrepared
+		lease = e.shortLease() // the full leases have ended during awaitPrepared
 	}
 	if !sleep.For(ctx, lease+lease/10) { // until no node trusts the earlier layout
 		return ctx.Err()

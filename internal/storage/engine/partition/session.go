@@ -13,7 +13,7 @@ import (
 // closeTime bounds the wait for the parts of a session that was lost.
 const closeTime = 10 * time.Second
 
-// A session is the parts of one session, as one.
+// A session combines the parts of one session into one.
 type session struct {
 	below      engine.Store
 	claim      engine.Claim // with the Part that the home has given it
@@ -170,7 +170,7 @@ func (s *session) SetRecipient(ctx context.Context, r engine.Recipient) error {
 	return each(s.partitions(), func(partition int) error { return s.partIn(partition).SetRecipient(ctx, r) })
 }
 
-// noteReceived notes that p records an identifier, unless some part does already. It returns that part, or nil.
+// noteReceived notes that p records an identifier, unless some part already does. It returns that earlier part, or nil.
 func (s *session) noteReceived(packetID uint16, p *part) *part {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -273,7 +273,7 @@ func (s *session) closeParts(ctx context.Context, c engine.Close) error {
 		s.joining.Lock()
 		defer s.joining.Unlock()
 		if s.counter != nil {
-			// The home does not wait for it: until that is closed, a takeover would publish the will.
+			// The home does not wait for the counter, because a takeover would publish the will until the home is closed.
 			var counting sync.WaitGroup
 			defer counting.Wait()
 			counting.Go(func() { _ = s.counter.Close(ctx, engine.Close{}) }) // it fails only if it is lost

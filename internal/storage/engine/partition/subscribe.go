@@ -71,7 +71,7 @@ func (s *session) Subscribe(ctx context.Context, subs []engine.Subscription) ([]
 	return results, nil
 }
 
-// asRepeated returns subs so that those which a first attempt has created still get their retained messages. first may be nil.
+// asRepeated adjusts subs so that subscriptions which a first attempt created still get their retained messages. first may be nil.
 func asRepeated(subs []engine.Subscription, first []engine.Subscribed) []engine.Subscription {
 	subs = slices.Clone(subs)
 	for i, result := range first {
@@ -147,7 +147,7 @@ func (s *session) takeBack(ctx context.Context, shares []share, refusal error) e
 	return refusal
 }
 
-// giveUp loses a session whose parts disagree about a subscription. The next claim mends that.
+// giveUp marks a session as lost because its parts disagree about a subscription. The next claim repairs that.
 func (s *session) giveUp(ctx context.Context, cause error) error {
 	if ctx.Err() != nil {
 		return ctx.Err() // the holder is leaving, and its Close must decide about the will
@@ -219,7 +219,7 @@ func distinct(subs []engine.Subscription) []engine.Subscription {
 	})
 }
 
-// completeSubscriptions takes the subscriptions of each partition, and returns those of the session. One that
+// completeSubscriptions takes the subscriptions of each partition, and returns those of the session. A subscription that
 // only some parts have was being changed during a fault. It is completed or, if there is no room, removed.
 func (s *session) completeSubscriptions(ctx context.Context, byPartition [][]engine.Subscription) ([]engine.Subscription, error) {
 	where := map[engine.Subscription]engine.PartitionSet{}

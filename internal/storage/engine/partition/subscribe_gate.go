@@ -13,7 +13,7 @@ import (
 const (
 	// maxGateTime is how long after its beginning a subscription may hold up messages.
 	maxGateTime = 50 * time.Millisecond
-	// gateRest is how many times as long as a message has waited the gate then stays open.
+	// After a message has waited, the gate stays open for gateRest times as long as that wait.
 	gateRest = 19
 )
 
@@ -37,7 +37,7 @@ func (e *Engine) gateOf(org auth.OrgID) *subscribeGate {
 	return gate.(*subscribeGate)
 }
 
-// closeFor has matching messages wait until open is called.
+// closeFor makes matching messages wait until open is called.
 func (g *subscribeGate) closeFor(ctx context.Context, subs []engine.Subscription) (open func()) {
 	ctx, cancel := context.WithTimeout(ctx, maxGateTime)
 	p := &pendingSubscribe{subs: slices.Clone(subs), done: ctx.Done()}

@@ -100,7 +100,7 @@ func (v *view) SetDropOldest(ctx context.Context, org auth.OrgID, drops func(eng
 	})
 }
 
-// backlogPoll is how often a session that waits for older entries in other partitions looks at them.
+// backlogPoll is how often a session that waits for older entries in other partitions checks those partitions.
 const backlogPoll = 500 * time.Millisecond
 
 // An independent is a consumer's session in one partition.
@@ -110,8 +110,8 @@ type independent struct {
 	claim engine.Claim
 	state engine.PartState
 
-	readable engine.Offset // while state.Waits, the last entry that no other partition has older ones than
-	resting  atomic.Bool   // they were looked at less than backlogPoll ago
+	readable engine.Offset // while state.Waits, the last entry that is not from a later layout than any entry in another partition
+	resting  atomic.Bool   // the other partitions were checked less than backlogPoll ago
 }
 
 // Publish implements engine.Session.

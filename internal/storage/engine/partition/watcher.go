@@ -13,7 +13,7 @@ import (
 const (
 	// watchPoll is how often a watcher asks for the layout, which also renews the lease. During a change, it is pausePoll.
 	watchPoll = layoutLease / 2
-	// growthPoll is how often control looks for the nodes' reports, and a waiting session for the end of the pause.
+	// growthPoll is how often control checks for the nodes' reports, and how often a waiting session checks for the end of the pause.
 	growthPoll = layoutLease / 4
 	// updateWorkers is how many sessions of an organisation adopt a layout at a time. They share commits.
 	updateWorkers = 128
@@ -110,7 +110,7 @@ func (w *watcher) note(ctx context.Context, layout engine.Layout) bool {
 	return true
 }
 
-// updateAll has all sessions adopt a layout.
+// updateAll makes all sessions adopt a layout.
 func (w *watcher) updateAll(ctx context.Context, layout engine.Layout) {
 	w.mu.Lock()
 	todo := make(chan *session, len(w.sessions))

@@ -100,8 +100,8 @@ func (b Batches) delete(ctx context.Context, t *table, keys [][]any) error {
 	})
 }
 
-// Copy inserts the rows that the organisation has in another database. They replace what the server
-// has written since Empty, such as that a client has disconnected.
+// Copy inserts the rows that the organisation has in another database. They replace the rows that the
+// server has written since Empty, such as a record that a client has disconnected.
 func (b Batches) Copy(ctx context.Context, s Schema, from store.DB) error {
 	return from.View(ctx, func(tx *store.Tx) error { return b.Insert(ctx, s, s.Rows(ctx, tx, b.Org)) })
 }

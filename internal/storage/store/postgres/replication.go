@@ -126,8 +126,8 @@ func (s *Servers) Close() (err error) {
 	return err
 }
 
-// Replayed returns when the last transaction was committed that the server got as a replica. A
-// promoted server knows that until it restarts. It is zero if it is unknown.
+// Replayed returns the commit time of the last transaction that the server received as a replica. A
+// promoted server knows that time until it restarts. The result is zero if it is unknown.
 func (s *Server) Replayed(ctx context.Context) (time.Time, error) {
 	var at sql.NullTime
 	err := s.db.QueryRowContext(ctx, `SELECT pg_last_xact_replay_timestamp()`).Scan(&at)

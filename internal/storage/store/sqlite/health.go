@@ -15,9 +15,9 @@ type writeFailure struct {
 	at  time.Time
 }
 
-// noteFailure remembers an error of a write. A full disk is left to those who watch the disk.
+// noteFailure remembers an error of a write. A full disk is left to the code that monitors the disk.
 //
-// SQLite needs no reopening after one. It rolls the transaction back, and writes the next one over it in the log.
+// SQLite needs no reopening after a failed write. It rolls the transaction back, and writes the next one over it in the log.
 // A checkpoint that has failed copies all its pages again.
 func (db *DB) noteFailure(err error) {
 	if err != nil && !IsFull(err) && !noSpace(err) && !busy(err) {

@@ -44,9 +44,9 @@ func (db *DB) scrub(ctx context.Context) error {
 	return db.settle()
 }
 
-// scrubMarks returns what the file was last rebuilt for, and what it should have been. Bit 0 stands
-// for the sealing of personal data, bit 1 for that of URLs, and the others for the time of the last
-// erasure. The mark is kept in user_version, which is not replicated, so each node rebuilds its own file.
+// scrubMarks returns the mark for which the file was last rebuilt, and the mark that is due. Bit 0 stands for the
+// sealing of personal data, bit 1 for the sealing of URLs, and the other bits for the time of the last erasure.
+// The mark is kept in user_version, which is not replicated, so each node rebuilds its own file.
 func (db *DB) scrubMarks(ctx context.Context) (had, due int64, err error) {
 	var hasSteps, hasTombstones bool
 	const state = `SELECT user_version, EXISTS (SELECT 1 FROM sqlite_master WHERE name = 'sealing_step'),
