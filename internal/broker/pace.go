@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// A message that comes leastPause or more after an acknowledgement is not a reaction to it. The value is above
+	// leastPause is the time after an acknowledgement from which a message no longer counts as a reaction to it. It is above
 	// the round trip of a satellite link, and below the period of a device that reports every second.
 	leastPause = 800 * time.Millisecond
 	// leastDelay is the shortest wait for an acknowledgement that says anything about the client.
