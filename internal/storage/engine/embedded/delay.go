@@ -17,7 +17,7 @@ import (
 
 const (
 	maxDelayedOps = 1024 // in the loop's queue
-	// At most 1/delayedShare of Limits.Pending may be delayed. So the delay makes no publisher
+	// delayedShare is a divisor: at most 1/delayedShare of Limits.Pending may be delayed. So the delay makes no publisher
 	// wait for room, and the commit stays short for other changes that join it.
 	delayedShare = 8
 )

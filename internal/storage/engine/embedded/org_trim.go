@@ -18,7 +18,7 @@ import (
 const (
 	// keptForReader is how many messages a connected client keeps in any case, since it is about to read them.
 	keptForReader = 32
-	// Trimming frees an additional 1/trimSlack of a limit, so that not every commit has to scan all queues.
+	// trimSlack is a divisor: trimming frees an additional 1/trimSlack of a limit, so that not every commit has to scan all queues.
 	trimSlack = 1000
 	// trimPause is the time until the next attempt after one that has left an excess.
 	trimPause = 100 * time.Millisecond

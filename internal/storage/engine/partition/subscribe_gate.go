@@ -13,7 +13,7 @@ import (
 const (
 	// maxGateTime is how long after its beginning a subscription may hold up messages.
 	maxGateTime = 50 * time.Millisecond
-	// After a message has waited, the gate stays open for gateRest times as long as that wait.
+	// gateRest is a factor: after a message has waited, the gate stays open for gateRest times as long as that wait.
 	gateRest = 19
 )
 
