@@ -121,7 +121,7 @@ func mutesFor(mute client.NewMute, devices, groups, rules []string) (all []clien
 	return all
 }
 
-// createMutes stops at the first refusal, and prints the mutes that it has made in any case.
+// createMutes stops at the first refusal. It always prints the mutes that it has created.
 func (e *env) createMutes(ctx context.Context, r *remote, wanted []client.NewMute) error {
 	var made []client.Mute
 	var refusal error

@@ -147,7 +147,7 @@ func alarmRuleSet(e *env) *cobra.Command {
 	})
 }
 
-// checkRemoved refuses to remove a device, a type or a group that a rule does not have. The server would remove the one that it has.
+// checkRemoved refuses to remove a device, type or group that the rule does not have. The server would remove the rule's actual scope instead.
 func checkRemoved(ctx context.Context, r *remote, rule string, removed []string) error {
 	for _, name := range []string{"device", "type", "group"} {
 		if !slices.Contains(removed, name) {

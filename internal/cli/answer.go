@@ -6,8 +6,8 @@ import (
 	"fmt"
 )
 
-// An answer is what a method of the client has returned. Print it before the next request,
-// because --json prints the bytes of the latest.
+// An answer is the result of a client method. Print it before the next request, because --json prints the bytes
+// of the latest response.
 type answer[T any] struct {
 	value T
 	err   error
@@ -27,9 +27,8 @@ func (a answer[T]) print(e *env, forPeople func(T) error) error {
 	return forPeople(a.value)
 }
 
-// reread decodes the latest answer once more, as a T, unless its request failed with err.
-// It is for what the generated types lose: the order of keys, the digits of large numbers,
-// and the difference between 0 and no value.
+// reread decodes the latest response again, as a T, unless its request failed with err. Use it where the generated
+// types lose information: the order of keys, the digits of large numbers, and the difference between 0 and no value.
 func reread[T any](e *env, err error) (T, error) {
 	var value T
 	if err != nil && !undecodable(err) {
@@ -91,7 +90,7 @@ func printPage[T any](e *env, items []T, next string, head []string, row func(T)
 	return err
 }
 
-// mapped returns what convert makes of each item, such as the rows of a table.
+// mapped applies convert to each item, for example to build the rows of a table.
 func mapped[T, U any](items []T, convert func(T) U) []U {
 	var all []U
 	for _, item := range items {

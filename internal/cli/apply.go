@@ -55,7 +55,7 @@ func applyCommand(e *env) *cobra.Command {
 		total, err := e.applyPlan(ctx, r, files, plan)
 		if err != nil {
 			total.Failed, _ = e.explain(err)
-			_ = e.result(total, func() error { return nil }) // the failure matters more than one of printing
+			_ = e.result(total, func() error { return nil }) // the original error matters more than a failure to print
 			return unfinished(total, err)
 		}
 		e.forgetDiff(r)
@@ -105,7 +105,7 @@ func (e *env) applyPlan(ctx context.Context, r *remote, files client.Configurati
 	left := changeIDs(plan)
 	for ctx.Err() == nil {
 		order.Changes = strings.Join(left, " ")
-		// An interrupt waits for the answer, which says what was done.
+		// After an interrupt, still wait for the response, because it reports which changes were made.
 		result, err := r.api().ApplyConfiguration(context.WithoutCancel(ctx), r.org, order)
 		if err != nil {
 			return total, err
@@ -132,7 +132,7 @@ func (e *env) applyPlan(ctx context.Context, r *remote, files client.Configurati
 	return total, ctx.Err()
 }
 
-// unfinished says how far an apply has come.
+// unfinished returns an error that says how far an apply got.
 func unfinished(total client.ConfigurationResult, cause error) error {
 	progress := fmt.Sprintf("changes made: %d; left: %d", len(total.Done), total.Remaining)
 	if !isFinal(cause) && !errors.Is(cause, context.Canceled) {

@@ -29,7 +29,7 @@ func artifactCommand(e *env) *cobra.Command {
 	)
 }
 
-// artifactNamed takes NAME@VERSION, NAME VERSION or NAME.
+// artifactNamed parses NAME@VERSION, NAME VERSION or NAME.
 func artifactNamed(a []string) (name, version string) { return artifact.Split(strings.Join(a, "@")) }
 
 func (e *env) artifactFacts(x client.Artifact) error {

@@ -84,9 +84,8 @@ type rootChange struct {
 	newKeyFile string               // if set, a new key replaces the root key
 }
 
-// chain returns the lost roots, and new ones up to the new version. Clients take roots one
-// version at a time, so those in between must exist, and be signed with every key that a
-// client may trust.
+// chain returns the lost roots, followed by new roots up to the new version. Clients accept roots one version at
+// a time, so the intermediate versions must exist, and must be signed with every key that a client may trust.
 func (r rootChange) chain(online ed25519.PublicKey, newKey ed25519.PrivateKey) ([]string, error) {
 	roots := slices.Clone(r.lost)
 	for version := r.after + len(r.lost) + 1; version <= r.version; version++ {

@@ -68,7 +68,7 @@ func (e *env) renewRoot(c *cobra.Command, r *remote, change rootChange, signatur
 		if signatures != "" {
 			return hint("to go back to it, run keepmq artifact root delete first", "%s starts with another root than the server's", signatures)
 		}
-		saved = nil // an owner has started again since
+		saved = nil // an owner has since started a new chain of roots
 	}
 	if len(saved) > have && slices.Equal(saved[:have], server.Roots) {
 		change.lost = saved[have:]
@@ -88,7 +88,7 @@ func (e *env) renewRoot(c *cobra.Command, r *remote, change rootChange, signatur
 	return e.reportRenewal(c, r, change, saved)
 }
 
-// reportRenewal promises no more than is known about the roots that devices trust.
+// reportRenewal prints the result. It says that devices will follow the new root only as far as that is known.
 func (e *env) reportRenewal(c *cobra.Command, r *remote, change rootChange, saved []string) error {
 	if len(saved) > 0 {
 		now, err := r.proof(c.Context())
@@ -108,7 +108,7 @@ func (e *env) reportRenewal(c *cobra.Command, r *remote, change rootChange, save
 		change.version)
 }
 
-// savedRoots returns the roots in a file of signatures, or with "" those that this machine saw last.
+// savedRoots returns the roots in a signatures file. If signatures is "", it returns the roots that this machine saw last.
 func (e *env) savedRoots(c *cobra.Command, r *remote, signatures string) ([]string, error) {
 	base, err := e.trustPath(r.org)
 	if err != nil {
@@ -129,7 +129,7 @@ func (e *env) savedRoots(c *cobra.Command, r *remote, signatures string) ([]stri
 	return p.Roots, nil
 }
 
-// rootStatus returns the zero status from an older server, which has none.
+// rootStatus returns the status of the root. It is zero if the server is too old to report one.
 func (r *remote) rootStatus(ctx context.Context) (status client.RootStatus, err error) {
 	status, err = r.api().GetArtifactRootStatus(ctx, r.org)
 	if hasStatus(err, http.StatusNotFound) {

@@ -18,7 +18,7 @@ func artifactToken(e *env) *cobra.Command {
 		alias("revoke", deleteCommand(e, "delete ID", "Revoke a token, and end its downloads", op.DeleteDownloadToken, "download token")))
 }
 
-// parseUntil reads a last day, a time, or how long from now.
+// parseUntil parses an expiry: a last day, a time, or a duration from now.
 func parseUntil(text string, now time.Time) (time.Time, error) {
 	if last, err := time.ParseInLocation(time.DateOnly, text, now.Location()); err == nil {
 		return last.AddDate(0, 0, 1).Add(-time.Second), nil

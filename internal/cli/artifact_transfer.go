@@ -46,7 +46,7 @@ func artifactPush(e *env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		// A program's key would be lost with the machine that builds, so only a person makes the root.
+		// A root key made by a program would be lost with the build machine, so only a person creates the root.
 		if _, _, err = e.fetchProof(c, r); errors.Is(err, errUnsigned) && r.key == "" {
 			err = e.createRoot(c, r, "", rootYears)
 		}
@@ -121,7 +121,7 @@ func artifactUploadList(e *env) *cobra.Command {
 	return listCommand(e, "list", "List the unfinished uploads", op.ListArtifactUploads, head, row)
 }
 
-// upload sends what the server lacks of a file, and shows the progress.
+// upload sends the part of a file that the server does not have yet, and shows the progress.
 func (e *env) upload(c *cobra.Command, r *remote, file client.UploadFile, content io.ReaderAt) (x client.Artifact, err error) {
 	var mu sync.Mutex // guards started, ended and the bar: the HTTP transport reports the progress
 	var started, ended bool
@@ -132,7 +132,7 @@ func (e *env) upload(c *cobra.Command, r *remote, file client.UploadFile, conten
 		if ended {
 			return
 		}
-		if !started && offset > 0 && offset < file.Size-1 { // of a stored version, the server asks for the last byte
+		if !started && offset > 0 && offset < file.Size-1 { // if the version is already stored, the server asks for the last byte
 			e.note("Resuming after %s of %s.", bytesOf(float64(offset)), bytesOf(float64(file.Size)))
 		}
 		started = true

@@ -34,7 +34,7 @@ func (e *env) trustPath(org string) (string, error) {
 	return filepath.Join(dir, "artifacts", org), err
 }
 
-// saveFile writes a file whole or not at all.
+// saveFile writes a file atomically.
 func saveFile(name string, content []byte) error {
 	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 		return err
@@ -90,10 +90,10 @@ func (e *env) fetchProof(c *cobra.Command, r *remote) (p tuf.Proof, v tuf.Verifi
 	return p, v, writeProof(base+proofSuffix, p)
 }
 
-// refreshProof updates the saved signatures after a change, which stands even if this fails.
+// refreshProof updates the saved signatures after a change. The change remains valid even if this fails.
 func (e *env) refreshProof(c *cobra.Command, r *remote) { _, _, _ = e.fetchProof(c, r) }
 
-// savedTrust returns the trustPath of the organisation that is meant, without asking the server.
+// savedTrust returns the trustPath of the selected organisation, without asking the server.
 func (e *env) savedTrust() string {
 	login, _ := e.load() // nobody needs to be signed in
 	base, _ := e.trustPath(first(e.org, e.getenv("KEEPMQ_ORG"), login.Org, "*"))

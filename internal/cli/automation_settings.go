@@ -47,14 +47,14 @@ func (x *automationFlags) add(c *cobra.Command) {
 	f.StringVar(&x.Decimal, "decimal", "", "with --report: point or comma, the decimal sign in its files (default point)")
 }
 
-// automationFields has the fields of the API that are not called like their flags.
+// automationFields maps flags to API fields, where their names differ.
 var automationFields = map[string]string{"device": "devices", "expires": "expires_seconds", "grace": "grace_seconds"}
 
 func automationField(flag string) string {
 	return first(automationFields[flag], strings.ReplaceAll(flag, "-", "_"))
 }
 
-// automationSettings are the flags of add. Each has those that it replaces in an existing automation.
+// automationSettings maps each flag that add defines to the settings that it replaces in an existing automation.
 var automationSettings = map[string]string{
 	"at":       "cron on-alarm on-clear until-cleared",
 	"days":     "monthly once",
@@ -74,7 +74,7 @@ var automationSettings = map[string]string{
 	"zone": "", "grace": "", "payload": "", "expires": "", "until-cleared": "", "to": "", "period": "", "decimal": "",
 }
 
-// over returns old with the flags that were given, and without the settings that those replace or that are to be removed.
+// over applies the given flags to old. It drops the settings that those flags replace, and the settings that are to be removed.
 func (x *automationFlags) over(c *cobra.Command, old resource.Object, remove []string) (in client.NewAutomation, _ error) {
 	given := resource.ObjectOf(x.NewAutomation) // without the empty ones
 	for flag, replaced := range automationSettings {
@@ -100,7 +100,7 @@ func (x *automationFlags) over(c *cobra.Command, old resource.Object, remove []s
 	return in, err
 }
 
-// asAutomationFlags has a refusal name the flags that a person has typed, rather than the fields of the API.
+// asAutomationFlags rewrites an error so that it names the flags that the user typed, rather than the fields of the API.
 func asAutomationFlags(x client.Automation, err error) (client.Automation, error) {
 	if refusal, ok := errors.AsType[*client.Error](err); ok {
 		refusal.Detail = strings.NewReplacer("on_alarm", "on-alarm", "on_clear", "on-clear", "until_cleared", "until-cleared").Replace(refusal.Detail)

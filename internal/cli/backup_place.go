@@ -50,7 +50,7 @@ func (p *placeFlags) access() (a place.Access, err error) {
 	}
 	u, err := url.Parse(strings.TrimSuffix(p.address, "/"))
 	if err != nil {
-		return a, errors.New("the place is not a valid URL; a folder in the home folder is sftp://USER@HOST/~/PATH") // which may hold a password
+		return a, errors.New("the place is not a valid URL; a folder in the home folder is sftp://USER@HOST/~/PATH") // not quoted: the URL may hold a password
 	}
 	var file []byte
 	switch u.Scheme {
@@ -167,7 +167,7 @@ func (e *env) readBackup(ctx context.Context, from *sourceFlags, in archive.Arch
 	return b.Time, err
 }
 
-// adviseOlder adds the backup that this release can read to the refusal of one that is too new.
+// adviseOlder extends the error about a backup that is too new: it names a backup that this release can read.
 func adviseOlder(ctx context.Context, from *sourceFlags, in archive.Archive, tooNew error) error {
 	taken, err := backup.NewestReadable(ctx, in, from.keys, node.Format())
 	if err != nil {
@@ -191,7 +191,7 @@ func (e *env) markFaults(ctx context.Context, in archive.Archive) {
 	}
 }
 
-// forServer returns the place and its credentials as the API takes them.
+// forServer returns the place and its credentials in the form that the API expects.
 func (p *placeFlags) forServer() (client.BackupAccess, error) {
 	if runtime.GOOS != "linux" && !strings.Contains(p.address, "://") {
 		// The server is another machine, where this one's drives and working folder mean nothing.

@@ -12,7 +12,7 @@ import (
 
 // bridgeFlags are the flags that keepmq bridge create and set share.
 type bridgeFlags struct {
-	client.NewBridge // has the names of the PEM files until complete has read them
+	client.NewBridge // holds the names of the PEM files until complete reads them
 	topics           []string
 	stdin            bool
 }
@@ -30,7 +30,7 @@ func (x *bridgeFlags) add(c *cobra.Command) {
 	f.StringVar(&x.PrivateKey, "private-key", "", "PEM file with the key of --certificate")
 }
 
-// complete reads the topics and the files. A password is asked for along with a user name.
+// complete reads the topics and the files. If a user name is given, it asks for the password.
 func (x *bridgeFlags) complete(e *env) error {
 	for _, topic := range x.topics {
 		route, err := parseRoute(topic)

@@ -37,17 +37,17 @@ func newCommand(use, short string, arguments cobra.PositionalArgs) *cobra.Comman
 	return &cobra.Command{Use: use, Short: short, Args: arguments}
 }
 
-// withRun gives c its work. It is for a command that needs no server, or checks its input
-// before it looks for one.
+// withRun sets the function that c runs. Use it for a command that needs no server, or that checks its input
+// before it looks for a server.
 func withRun(c *cobra.Command, run func(ctx context.Context, a []string) error) *cobra.Command {
 	c.RunE = func(c *cobra.Command, a []string) error { return run(c.Context(), a) }
 	return c
 }
 
-// A runFunc is the work of a command, once it is known which server it asks.
+// A runFunc is the body of a command. It runs after the server has been chosen.
 type runFunc func(ctx context.Context, r *remote, a []string) error
 
-// withServer gives c work that asks a server.
+// withServer sets the function that c runs, for a command that needs a server.
 func (e *env) withServer(c *cobra.Command, run runFunc) *cobra.Command {
 	return withRun(c, func(ctx context.Context, a []string) error {
 		r, err := e.remote()
@@ -58,7 +58,7 @@ func (e *env) withServer(c *cobra.Command, run runFunc) *cobra.Command {
 	})
 }
 
-// withOrg gives c work in the organisation that is meant, which it gets as r.org.
+// withOrg sets the function that c runs, for a command in the selected organisation. run gets the organisation as r.org.
 func (e *env) withOrg(c *cobra.Command, run runFunc) *cobra.Command {
 	return withRun(c, func(ctx context.Context, a []string) error {
 		r, err := e.inOrg(ctx)
@@ -90,7 +90,7 @@ func pagedCommand[Q pageQuery, L anyList[T], T any](
 	})
 }
 
-// showCommand prints what an operation without a body answers about the resource that its argument names.
+// showCommand calls an operation without a body for the resource that its argument names, and prints the response.
 func showCommand[T any](e *env, use, short string, get showOp[T], print func(T) error) *cobra.Command {
 	c := newCommand(use, short, args(1, 1))
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
@@ -98,7 +98,7 @@ func showCommand[T any](e *env, use, short string, get showOp[T], print func(T) 
 	})
 }
 
-// setCommand sends in, to whose fields the caller may bind flags, for the resource that its argument names.
+// setCommand sends the request in for the resource that its argument names. The caller may bind flags to the request's fields.
 func setCommand[In, T any](e *env, use, short string, set setOp[In, T], in *In, print func(T) error) *cobra.Command {
 	c := newCommand(use, short, args(1, 1))
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
@@ -106,7 +106,7 @@ func setCommand[In, T any](e *env, use, short string, set setOp[In, T], in *In, 
 	})
 }
 
-// actionCommand runs an operation that has no answer, and prints done with its argument for %s.
+// actionCommand runs an operation that has no response body. It then prints the format done, with the command's argument for %s.
 func actionCommand(e *env, use, short string, act actionOp, done string) *cobra.Command {
 	c := newCommand(use, short, args(1, 1))
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
@@ -122,7 +122,7 @@ func deleteCommand(e *env, use, short string, remove actionOp, noun string) *cob
 	return deleteCommandSaying(e, use, short, remove, noun, "Deleted "+noun+" %s.")
 }
 
-// deleteCommandSaying is deleteCommand with its own last words, in which %s is the argument.
+// deleteCommandSaying is deleteCommand with a custom final message, in which %s is the argument.
 func deleteCommandSaying(e *env, use, short string, remove actionOp, noun, done string) *cobra.Command {
 	c := newCommand(use, short, args(1, 1))
 	yes := yesFlag(c)

@@ -183,7 +183,7 @@ func (x *clusterCommands) formerDiscard() *cobra.Command {
 	})
 }
 
-// auditFormer has the node of a data folder ask the primary for an audit record.
+// auditFormer asks the primary, through the node of a data folder, to write an audit record.
 func auditFormer(ctx context.Context, data string, f cluster.FormerData, record func(*cluster.Client, context.Context, uint64) error) error {
 	c, err := node.ConnectCluster(ctx, data)
 	if err != nil {

@@ -64,7 +64,7 @@ func (e *env) broadcast(ctx context.Context, r *remote, in client.NewCommand, wa
 	return nil
 }
 
-// awaitBroadcast updates b until there is nothing more to wait for. It outlasts a restart of the server.
+// awaitBroadcast updates b until there is nothing more to wait for. It keeps waiting while the server restarts.
 func (e *env) awaitBroadcast(ctx context.Context, r *remote, b *client.CommandBroadcast, wait string) (confirmed int64, _ error) {
 	began := time.Now() // the server's clock may differ from ours
 	pause := sleep.Backoff{Min: 50 * time.Millisecond, Max: 2 * time.Second}

@@ -15,7 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/device/command"
 )
 
-// What --wait can wait for.
+// The values of --wait.
 const (
 	waitForReply    = "reply"
 	waitForDelivery = "delivered"
@@ -145,7 +145,7 @@ func (f sendFlags) request(e *env, c *cobra.Command, a []string) (in client.NewC
 	return in, err
 }
 
-// commandOutcome reports whether there is nothing more to wait for, and whether what was awaited has happened.
+// commandOutcome reports whether the wait is over, and whether the command has reached the awaited status.
 func commandOutcome(c client.Command, wait string) (over, good bool) {
 	awaitsReply := wait == waitForReply && c.CanReply
 	if awaitsReply && c.Doubt == string(command.Ambiguous) {
@@ -165,7 +165,7 @@ func commandOutcome(c client.Command, wait string) (over, good bool) {
 	}
 }
 
-// awaitCommands waits for commands that were just queued, and prints them. It outlasts a restart of the server.
+// awaitCommands waits for commands that were just queued, and prints them. It keeps waiting while the server restarts.
 func (e *env) awaitCommands(ctx context.Context, r *remote, all []client.Command, wait string) error {
 	began := time.Now() // the server's clock may differ from ours
 	if len(all) == 1 {

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// completeDevices has shells propose devices wherever c takes one, and channels after a device.
+// completeDevices adds shell completion of devices wherever c accepts one, and of channels after a device.
 func (e *env) completeDevices(c *cobra.Command, words []usageWord) {
 	for name := range deviceFlags {
 		if c.Flags().Lookup(name) != nil {
@@ -44,8 +44,8 @@ func (e *env) completeDevices(c *cobra.Command, words []usageWord) {
 	}
 }
 
-// deviceProposals completes TYPE:ID in two steps, and an ID alone once its first letter is typed.
-// Unless the device is to exist already, it proposes only types.
+// deviceProposals completes TYPE:ID in two steps, and an ID alone once its first letter is typed. If the command
+// does not expect an existing device, it proposes only types.
 func (e *env) deviceProposals(ctx context.Context, typed string, existing bool) ([]string, cobra.ShellCompDirective) {
 	var all []string
 	if typ, id, ok := strings.Cut(typed, ":"); ok {

@@ -12,11 +12,11 @@ const maxProposals = 200
 // A proposal is a name that a shell may offer, and a few words about it.
 type proposal struct{ name, about string }
 
-// A source lists what an argument may name, given the argument before it and what was typed
-// so far. After any failure it returns nothing.
+// A source lists the possible values of an argument, given the previous argument and the text typed so far.
+// After any failure it returns nothing.
 type source func(ctx context.Context, e *env, before, typed string) []proposal
 
-// sources are what the first argument of a noun's verbs names.
+// sources maps each noun to the source that completes the first argument of its verbs.
 var sources = map[string]source{
 	"alarm rule": ruleSource,
 	"contact":    listSource(op.ListContacts, func(x client.Contact) proposal { return proposal{first(x.Name, x.ID), x.Format} }),
@@ -41,7 +41,7 @@ var sources = map[string]source{
 	"login-service": listSource(op.ListLoginServices, func(x client.LoginService) proposal { return proposal{x.Name, x.URL} }),
 }
 
-// verbSources are the sources of single commands, whose noun has none or others.
+// verbSources has the sources of individual commands whose noun has no source, or a different one.
 var verbSources = map[string]source{
 	"keepmq alarm ack":    querySource(op.ListAlarms, alarmQuery, func(x client.Alarm) proposal { return proposal{x.ID, x.Summary} }),
 	"keepmq alarm unmute": listSource(op.ListMutes, func(x client.Mute) proposal { return proposal{x.ID, x.Comment} }),

@@ -16,7 +16,7 @@ func yesFlag(c *cobra.Command) *bool {
 	return c.Flags().BoolP("yes", "y", false, "do not ask for confirmation")
 }
 
-// asks reports whether to put a question that only a person gets. Released scripts do not expect it, and have no terminal.
+// asks reports whether to ask a question that is only for people. Existing scripts do not expect the question, and have no terminal.
 func (e *env) asks(yes bool) bool {
 	in, isFile := e.in.(*os.File)
 	return !yes && isFile && term.IsTerminal(int(in.Fd())) && e.errw.IsTerminal()
@@ -52,13 +52,12 @@ func (e *env) sure(yes bool, what string) error {
 	return e.confirmed("Delete "+what+"?", "nothing was deleted")
 }
 
-// confirmed asks a question before something that cannot be undone. otherwise says
-// what happens without a yes.
+// confirmed asks a question before something that cannot be undone. The parameter otherwise says what happens without a yes.
 func (e *env) confirmed(question, otherwise string) error {
 	return e.agreed(question+" This cannot be undone.", otherwise)
 }
 
-// agreed asks a question. otherwise says what happens without a yes.
+// agreed asks a question. The parameter otherwise says what happens without a yes.
 func (e *env) agreed(question, otherwise string) error {
 	if e.asks(false) {
 		e.notePlace()

@@ -26,7 +26,7 @@ func contactCommand(e *env) *cobra.Command {
 		deleteCommand(e, "delete NAME", "Delete a contact that no rule names", op.DeleteContact, "contact"))
 }
 
-// contactGets describes a contact's choice.
+// contactGets describes which notifications a contact has chosen.
 func contactGets(x client.Contact) string {
 	parts := []string{x.Gets}
 	add := func(applies bool, text string) {

@@ -116,7 +116,7 @@ func contactCreate(e *env) *cobra.Command {
 	})
 }
 
-// change returns the request that sets what was given, and empties the settings that --remove names.
+// change returns a request that sets the given flags, and clears the settings that --remove names.
 func (x *contactFlags) change(c *cobra.Command, remove []string) (in client.ContactChange, err error) {
 	fields := resource.ObjectOf(x.NewContact) // without the empty ones
 	for _, name := range remove {

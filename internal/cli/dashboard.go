@@ -97,7 +97,7 @@ func dashboardShow(e *env) *cobra.Command {
 func dashboardSet(e *env) *cobra.Command {
 	c := newCommand("set DASHBOARD --name NAME", "Rename a dashboard; its links stay", args(1, 1))
 	name := c.Flags().String("name", "", "the new name")
-	_ = c.MarkFlagRequired("name") // it is there
+	_ = c.MarkFlagRequired("name") // the flag exists
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		d, err := r.findDashboard(ctx, a[0])
 		if err != nil {

@@ -20,7 +20,7 @@ func linkScope(l client.DashboardLink) string {
 	return "all devices that its maker sees"
 }
 
-// findLink returns the ID of the link with an ID, or of the only one with a name.
+// findLink returns the ID of a link, given its ID or its name. A name must match only one link.
 func (r *remote) findLink(c *cobra.Command, dashboard, given string) (string, error) {
 	all, err := r.api().ListDashboardLinks(c.Context(), r.org, dashboard)
 	if err != nil {

@@ -27,7 +27,7 @@ func deviceHandover(e *env) *cobra.Command {
 	c.Flags().BoolVar(&in.NewCredentials, "new-credentials", false, "replace its token, and end its certificates and enrolment tokens")
 	c.Flags().BoolVar(&in.DryRun, "dry-run", false, "say what would happen, and change nothing")
 	yes := yesFlag(c)
-	_ = c.MarkFlagRequired("to") // it is there
+	_ = c.MarkFlagRequired("to") // the flag exists
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) (err error) {
 		if c.Flags().Changed("at") {
 			in.Date, err = parseTime(*at, time.Now().In(zone.location()))

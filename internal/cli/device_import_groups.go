@@ -8,7 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/device/csvimport"
 )
 
-// manualGroups checks that the groups of a list exist. It returns those without a condition: the others find their devices themselves.
+// manualGroups checks that the groups in a list exist. It returns those without a condition, since the others get their devices automatically.
 func manualGroups(ctx context.Context, r *remote, all []csvimport.Device) ([]string, error) {
 	var manual []string
 	checked := map[string]bool{}

@@ -10,8 +10,8 @@ import (
 	"github.com/keepmq/keepmq/internal/device/csvimport"
 )
 
-// An importPrinter prints the rows of a device import as they arrive, as one table or one
-// JSON document. A command that is killed has then printed all but its last batch of tokens.
+// An importPrinter prints the rows of a device import as they arrive, as one table or one JSON document. So a
+// command that is killed has printed the tokens of all batches except the last.
 type importPrinter struct {
 	out     io.Writer
 	json    bool

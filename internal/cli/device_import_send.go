@@ -20,7 +20,7 @@ const (
 	maxDeviceBatchBytes = 60 << 10
 )
 
-// What became of a device, besides importMade, importThere and importWould.
+// The outcomes of a device, in addition to importMade, importThere and importWould.
 const (
 	importUpdated     = "updated"
 	importWouldUpdate = "would be updated"
@@ -42,7 +42,7 @@ type pendingDevice struct {
 	generated bool // the Token is not from the file
 }
 
-// request returns the row as the API takes it.
+// request returns the row in the form that the API expects.
 func (p pendingDevice) request() client.NewDevice {
 	info := client.DeviceInfo{
 		SerialNumber:        p.Info["serial_number"],
@@ -72,8 +72,8 @@ type deviceImporter struct {
 	remote      *remote
 	dry, update bool
 	noSCRAM     bool
-	groups      []string // those of the file to which devices are added by hand
-	oneByOne    bool     // the server is of a release without the route for many devices
+	groups      []string // the groups in the file to which devices are added by hand
+	oneByOne    bool     // the server is too old to have the route for many devices
 }
 
 // nextBatch returns as many of the first devices as fit into a request, and at least one.
@@ -208,8 +208,8 @@ func (im *deviceImporter) sendOne(ctx context.Context, p pendingDevice) (result,
 	return result, got.ClientID, nil
 }
 
-// post makes a request that creates devices. unconfirmed reports that it failed, and may
-// have been carried out all the same.
+// post makes a request that creates devices. If unconfirmed is true, the request failed, but the server may
+// still have carried it out.
 func (im *deviceImporter) post(ctx context.Context, request func(context.Context) error) (unconfirmed bool, err error) {
 	var attempts atomic.Int32
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { attempts.Add(1) }})

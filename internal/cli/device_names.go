@@ -11,11 +11,10 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// Every command takes a device as TYPE:ID, as device:TYPE:ID, or by its ID alone if no other
-// type has that ID. A command says in its usage line where it takes one, and acceptDeviceNames
-// rewrites what was typed into the form that the command works with.
+// Every command accepts a device as TYPE:ID, as device:TYPE:ID, or by its ID alone if no other type has that ID. A command's
+// usage line says which arguments are devices, and acceptDeviceNames rewrites them into the form that the command works with.
 
-// A deviceForm is how a command wants a device.
+// A deviceForm is the form in which a command expects a device.
 type deviceForm uint8
 
 const (
@@ -34,7 +33,7 @@ var deviceWords = map[string]deviceForm{
 // deviceFlags are the flags that name a device.
 var deviceFlags = map[string]deviceForm{"device": asSource, "gateway": asName, "who": asHolder, "credential": asHolder}
 
-// principalKinds begin the names of principals. A device type of such a name needs device: in front.
+// principalKinds are the prefixes of principals' names. A device type with such a name needs device: in front.
 var principalKinds = []string{"device", "gateway", "application", "user", "person", "service", "external", "system", "anonymous"}
 
 // A usageWord is one positional argument in a usage line.
@@ -63,7 +62,7 @@ func positionals(use string) []usageWord {
 	return words
 }
 
-// wordAt returns what the argument at index i is.
+// wordAt returns the usageWord for the argument at index i.
 func wordAt(words []usageWord, i int) usageWord {
 	switch {
 	case i < len(words):
@@ -74,7 +73,7 @@ func wordAt(words []usageWord, i int) usageWord {
 	return usageWord{}
 }
 
-// acceptDeviceNames has c, and every command below it, accept and complete all spellings of a device.
+// acceptDeviceNames makes c, and every command below it, accept and complete all spellings of a device.
 func (e *env) acceptDeviceNames(c *cobra.Command) {
 	for _, below := range c.Commands() {
 		e.acceptDeviceNames(below)
@@ -126,7 +125,7 @@ func inPairs(c *cobra.Command, check cobra.PositionalArgs, words []usageWord, gi
 	return at >= 0 && check(c, given) == nil && !strings.Contains(given[at], ":")
 }
 
-// respellArgs rewrites arguments of which each is one word of the usage line.
+// respellArgs rewrites the arguments, when each of them matches one word of the usage line.
 func (e *env) respellArgs(c *cobra.Command, words []usageWord, given []string) ([]string, error) {
 	var out []string
 	var firstType string
@@ -255,8 +254,8 @@ func (e *env) asHolder(c *cobra.Command, text string) (string, error) {
 	return "device:" + deviceName(d), err
 }
 
-// withoutKind turns device:TYPE:ID and gateway:TYPE:ID into TYPE:ID. The word may also be the type of
-// a device whose ID has colons; it is if there is such a type, and none named like the next word.
+// withoutKind turns device:TYPE:ID and gateway:TYPE:ID into TYPE:ID. The first word may also be the type of a device
+// whose ID has colons. It is read that way if a type of that name exists, and the second word is not a type.
 func (e *env) withoutKind(ctx context.Context, text string) string {
 	kind, name, _ := strings.Cut(text, ":")
 	typ, _, typed := strings.Cut(name, ":")
@@ -269,8 +268,8 @@ func (e *env) withoutKind(ctx context.Context, text string) string {
 	return name
 }
 
-// withType puts the type in front of an ID that has colons. A name that begins with a type stays as it is,
-// so that the name of a deleted device never comes to mean another.
+// withType puts the type in front of an ID that has colons. A name that begins with a type is not changed, so
+// that the name of a deleted device never refers to a different device.
 func (e *env) withType(ctx context.Context, name string) (string, error) {
 	typ, _, hasColon := strings.Cut(name, ":")
 	if !hasColon || auth.CheckDeviceID("device", name) != nil {

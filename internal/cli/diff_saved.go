@@ -26,7 +26,7 @@ func (e *env) diffFile(r *remote) (string, error) {
 	return filepath.Join(dir, "diffs", fmt.Sprintf("%.16x.json", sha256.Sum256([]byte(r.server+" "+r.org)))), err
 }
 
-// digestOfFiles does not depend on how the files were named, nor on their secrets.
+// digestOfFiles hashes the contents of the files. The result does not depend on the files' names, or on the secrets.
 func digestOfFiles(files client.ConfigurationFiles) string {
 	return fmt.Sprintf("%x", sha256.Sum256([]byte(strings.Join(slices.Sorted(maps.Values(files.Files)), "\x00"))))
 }

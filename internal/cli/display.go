@@ -192,7 +192,7 @@ func (e *env) saveDisplay(ctx context.Context, r *remote, c *cobra.Command, typ 
 	return nil
 }
 
-// lacksChannel reports whether the first devices of a type have channels, but not this one. In doubt it says no.
+// lacksChannel reports whether the first devices of a type have channels, but not this one. If in doubt, it returns false.
 func (r *remote) lacksChannel(ctx context.Context, typ, channel string) bool {
 	devices, err := r.api().ListDevices(ctx, r.org, client.ListDevicesQuery{Limit: 20, Type: typ})
 	if err != nil {

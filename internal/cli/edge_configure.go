@@ -16,7 +16,7 @@ import (
 // edgePoll is how often a command asks while it waits for a device or for consent.
 const edgePoll = 300 * time.Millisecond
 
-// An edgeChange is the flags of a command that makes a new version.
+// An edgeChange holds the flags of a command that makes a new version.
 type edgeChange struct {
 	comment string
 	noWait  bool

@@ -18,7 +18,7 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/tunnel"
 )
 
-// A visit is one run of "edge connect".
+// A visit holds the state of one run of "edge connect".
 type visit struct {
 	*env
 	r        *remote
@@ -111,7 +111,7 @@ func (v *visit) awaitConsent(ctx context.Context) error {
 	for v.tunnel.State == "waiting" {
 		time.Sleep(edgePoll)
 		if err := v.refresh(ctx); err != nil {
-			_ = v.r.api().CloseTunnel(context.WithoutCancel(ctx), v.r.org, v.tunnel.ID) // or it expires
+			_ = v.r.api().CloseTunnel(context.WithoutCancel(ctx), v.r.org, v.tunnel.ID) // if this fails, the tunnel expires
 			return err
 		}
 	}
@@ -166,7 +166,7 @@ func (v *visit) whyClosed(ctx context.Context, otherwise error) error {
 	return otherwise
 }
 
-// refresh asks for the tunnel's state. After a failure the last one stays.
+// refresh fetches the tunnel's state. After a failure, it keeps the previous state.
 func (v *visit) refresh(ctx context.Context) error {
 	now, err := v.r.api().GetTunnel(ctx, v.r.org, v.tunnel.ID)
 	if err != nil {

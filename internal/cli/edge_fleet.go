@@ -74,7 +74,7 @@ func fleetApply(e *env) *cobra.Command {
 	})
 }
 
-// readTemplate reads a file, and refuses an empty one, which the server would take for no change.
+// readTemplate reads a file. It refuses an empty file, which the server would treat as "no change".
 func readTemplate(name string) (string, error) {
 	text, err := readUpTo(name, 2*plan.MaxSize+2) // UTF-16 takes twice the room
 	if err != nil {
@@ -156,7 +156,7 @@ func (e *env) fleetFacts(f client.EdgeFleet) error {
 // restartTime is how long a command that waits gives a server to come back.
 const restartTime = time.Minute
 
-// awaitFleet returns a fleet, with wait only once it waits for nothing.
+// awaitFleet returns a fleet. If wait is set, it polls until the fleet no longer waits for anything.
 func awaitFleet(ctx context.Context, r *remote, name string, wait bool) (client.EdgeFleet, error) {
 	var answered time.Time
 	for {

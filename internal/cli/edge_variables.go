@@ -22,7 +22,7 @@ func edgeVariablesCommand(e *env) *cobra.Command {
 	return group("variables", "Set what differs between the devices of a fleet", variablesShow(e), variablesSet(e), variablesUnset(e), variablesImport(e))
 }
 
-// readUpTo reads a file that may have limit bytes.
+// readUpTo reads a file of at most limit bytes.
 func readUpTo(name string, limit int) ([]byte, error) {
 	f, err := textfile.Open(name)
 	if err != nil {
@@ -143,7 +143,7 @@ func checkTemplatesToo(check *cobra.Command) {
 	check.RunE = func(c *cobra.Command, a []string) error {
 		file, err := readUpTo(a[0], 2*plan.MaxSize+2)
 		text := plan.Clean(string(file))
-		_, asConfiguration := plan.Parse(text) // one may have ${ in its texts
+		_, asConfiguration := plan.Parse(text) // a plain configuration may have ${ in its strings
 		if err != nil || len(assignments) == 0 && (asConfiguration == nil || !template.Is(text)) {
 			return checkConfiguration(c, a)
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// An unset shell variable gives an empty value. Taken as no value, it would make a command reach or grant more than
-// was meant. This file refuses that for every command, before the command runs.
+// An unset shell variable gives an empty value. If that were treated as "not given", a command would affect or
+// grant more than the user meant. This file refuses such values for every command, before the command runs.
 
 // choosingFlags choose what a command acts on, or limit what it grants or accepts.
 var choosingFlags = strings.Fields(`
@@ -48,7 +48,7 @@ var settingFlags = map[string]string{
 	"login-service set": "authority",
 }
 
-// freeText is the first argument of a command that may be empty, because it is a payload or a label.
+// freeText has, by command, the position of the first argument that may be empty, because it is a payload or a label.
 var freeText = map[string]int{
 	"pub": 1, "command send": 1, "app create": 0, "artifact token create": 0, "incident close": 0, "help": 0, cobra.ShellCompRequestCmd: 0,
 }

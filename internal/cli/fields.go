@@ -48,7 +48,7 @@ func valueOf[T any](p *T) (value T) {
 	return value
 }
 
-// isZero reports whether no field of a struct is set. Those with slices cannot be compared with ==.
+// isZero reports whether no field of a struct is set. Structs with slices cannot be compared with ==.
 func isZero(fields any) bool { return reflect.ValueOf(fields).IsZero() }
 
 // takeIf sets a field if its flag was given.

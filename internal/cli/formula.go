@@ -22,7 +22,7 @@ func formulaOf(d client.ChannelDisplay) string {
 	return *d.Formula
 }
 
-// tryFormula prints what a channel's formula makes of a device's latest readings.
+// tryFormula prints the result of a channel's formula for a device's latest readings.
 func (e *env) tryFormula(ctx context.Context, r *remote, typ string, d client.ChannelDisplay, device string) error {
 	draft := client.FormulaDraft{Channel: d.Channel, Formula: formulaOf(d), MaxAge: d.MaxAge, Device: device}
 	return answerOf(r.api().PreviewFormula(ctx, r.org, typ, draft)).print(e, func(trial client.FormulaTrial) error {
@@ -42,7 +42,7 @@ func (e *env) tryFormula(ctx context.Context, r *remote, typ string, d client.Ch
 	})
 }
 
-// backfill has a channel's past computed, and waits for that.
+// backfill asks the server to compute a channel's past values, and waits until it has finished.
 func (e *env) backfill(ctx context.Context, r *remote, typ string, wanted client.NewBackfill, yes bool) error {
 	if wanted.Replace {
 		if err := e.confirmReplace(ctx, r, typ, wanted, yes); err != nil {

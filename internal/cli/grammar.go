@@ -20,7 +20,7 @@ func eachCommand(c *cobra.Command, visit func(*cobra.Command)) {
 	}
 }
 
-// verbOf returns the command of a noun that has a name or an alias, or nil.
+// verbOf returns the subcommand of noun with the given name or alias, or nil.
 func verbOf(noun *cobra.Command, name string) *cobra.Command {
 	for _, c := range noun.Commands() {
 		if c.Name() == name || c.HasAlias(name) {
@@ -37,7 +37,7 @@ func renamed(verb string, c *cobra.Command) *cobra.Command {
 	return c
 }
 
-// runFirst has a command run a step first, which may change its arguments in place.
+// runFirst makes a command run step first. The step may change the arguments in place.
 func runFirst(c *cobra.Command, step func(ctx context.Context, a []string) error) *cobra.Command {
 	run := c.RunE
 	return withRun(c, func(ctx context.Context, a []string) error {
@@ -48,7 +48,7 @@ func runFirst(c *cobra.Command, step func(ctx context.Context, a []string) error
 	})
 }
 
-// withPreset makes a verb such as disable from a set command, to which it gives one flag.
+// withPreset derives a verb such as disable from a set command, by presetting one flag.
 func withPreset(verb, short string, set *cobra.Command, flag string) *cobra.Command {
 	c := renamed(verb, newCommand(set.Use, short, set.Args))
 	return withRun(c, func(ctx context.Context, a []string) error {
@@ -60,10 +60,10 @@ func withPreset(verb, short string, set *cobra.Command, flag string) *cobra.Comm
 	})
 }
 
-// otherSwitch pairs the verbs that stop and start. Things are disabled, a rollout is paused, and each takes the other's verb.
+// otherSwitch pairs the verbs that stop and start. Most things are disabled and a rollout is paused, but each accepts both verbs.
 var otherSwitch = map[string]string{"disable": "pause", "enable": "resume", "pause": "disable", "resume": "enable"}
 
-// applyGrammar gives a command what all of its kind have. TestGrammar checks the result.
+// applyGrammar adds the behaviour that all commands of the same kind share. TestGrammar checks the result.
 func (e *env) applyGrammar(c *cobra.Command) {
 	addReleasedFlags(c)
 	markRepeatable(c)
@@ -106,7 +106,7 @@ func nearestVerb(noun *cobra.Command, word string) *cobra.Command {
 	return nil
 }
 
-// noWrongVerb refuses any word after a noun that is none of its verbs.
+// noWrongVerb refuses a word after a noun if it is not one of the noun's verbs.
 func noWrongVerb(noun *cobra.Command, words []string) error {
 	if len(words) == 0 {
 		return nil
@@ -118,7 +118,7 @@ func noWrongVerb(noun *cobra.Command, words []string) error {
 	return &usageError{message: message, hint: noun.CommandPath() + " --help lists the commands"}
 }
 
-// flagError blames a wrong verb first, since the flags after it are unknown only because of that.
+// flagError reports a wrong verb first, because that is the only reason why the flags after it are unknown.
 func flagError(c *cobra.Command, err error) error {
 	if c.HasSubCommands() && c.Flags().NArg() > 0 {
 		return noWrongVerb(c, c.Flags().Args())

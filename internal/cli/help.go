@@ -27,7 +27,7 @@ var everyday = [][2]string{
 	{"manual", "Read the manual"},
 }
 
-// shortenHelp has the program's help list the everyday commands, and keepmq help commands all. No help shows aliases.
+// shortenHelp makes the program's help list only the everyday commands; keepmq help commands lists all. No help shows aliases.
 func shortenHelp(root *cobra.Command) {
 	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), "{{if gt (len .Aliases) 0}}", "{{if false}}", 1))
 	all := &cobra.Command{Use: "commands", Hidden: true, Args: args(0, 0), RunE: func(c *cobra.Command, _ []string) error { return c.Help() }}

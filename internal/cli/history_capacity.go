@@ -22,8 +22,8 @@ const (
 	maxJSONGrowth = 6
 )
 
-// checkCapacity stops an import before it stores anything if a device is unknown, or if a
-// device or the organisation would get more channels than it may have. It returns what types state about the channels.
+// checkCapacity stops an import before it stores anything if a device is unknown, or if a device or the organisation
+// would exceed its limit on channels. It returns the information that the device types declare about the channels.
 func checkCapacity(ctx context.Context, r *remote, all map[string][]string) (stated []readingfile.Statement, _ error) {
 	const remedy = "nothing was imported; remove channels from the file, or make room with keepmq history delete"
 	var total int64

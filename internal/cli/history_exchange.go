@@ -21,7 +21,7 @@ func exchangeCreate(e *env) *cobra.Command {
 	c.Flags().Float64Var(&stated.OldReading, "old", 0, "the last reading of the old meter, in the recorded unit: after the channel's scale and offset")
 	c.Flags().Float64Var(&stated.NewReading, "new", 0, "the first reading of the new meter, in the same unit")
 	for _, name := range []string{"at", "old", "new"} {
-		_ = c.MarkFlagRequired(name) // it is there
+		_ = c.MarkFlagRequired(name) // the flag exists
 	}
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		when, err := parseTime(*at, time.Now())

@@ -20,7 +20,7 @@ import (
 // batchBytes keeps a batch below the API's limit on its size.
 const batchBytes = 1_000_000
 
-// sendReadings imports a file under one audit record, and reports what became of it.
+// sendReadings imports a file under one audit record, and reports the outcome.
 func (e *env) sendReadings(ctx context.Context, r *remote, name string, file *readingfile.File, replace bool) error {
 	var started client.StartedImport
 	if file.Readings > 0 {
@@ -61,7 +61,7 @@ func (e *env) sendReadings(ctx context.Context, r *remote, name string, file *re
 	return nil
 }
 
-// importScope describes a file for its audit record. That names the devices if they fit into a request.
+// importScope describes a file for its audit record. The record names the devices if they fit into a request.
 func importScope(name string, file *readingfile.File, replace bool) client.ImportScope {
 	scope := client.ImportScope{Readings: file.Readings, First: file.First, Last: file.Last, OnConflict: string(history.KeepStored)}
 	takeIf(replace, &scope.OnConflict, string(history.ReplaceValue))
@@ -131,7 +131,7 @@ func (e *env) printReport(report readingfile.Report) error {
 // An importPreview is the result of history import --dry-run.
 type importPreview struct {
 	Readings int64                 `json:"readings"`
-	Differ   int64                 `json:"differ"` // readings whose times have another value
+	Differ   int64                 `json:"differ"` // readings that already have a different value at that time
 	First    time.Time             `json:"first,omitzero"`
 	Last     time.Time             `json:"last,omitzero"`
 	Channels map[string][]string   `json:"channels"`

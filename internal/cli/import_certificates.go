@@ -26,7 +26,7 @@ func (m *mover) anyClient(ctx context.Context) error {
 	return err
 }
 
-// authority adds a CA unless it is there, and has it trusted if the caller may vouch for it.
+// authority adds a CA unless it exists, and marks it as trusted if the caller may vouch for it.
 func (m *mover) authority(ctx context.Context, a mosquitto.Authority) error {
 	name := a.Certificate.Subject.String()
 	text := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.Certificate.Raw}))
@@ -65,7 +65,7 @@ func (m *mover) authority(ctx context.Context, a mosquitto.Authority) error {
 	return m.vouch(ctx, x, a.Identity)
 }
 
-// vouch trusts an authority on an administrator's word, or tells anybody else how to prove it.
+// vouch marks an authority as trusted if the caller is an administrator. It tells any other caller how to prove the authority.
 func (m *mover) vouch(ctx context.Context, x client.Authority, identity ca.Identity) error {
 	_, err := m.r.api().VouchForAuthority(ctx, m.id, x.ID)
 	switch {

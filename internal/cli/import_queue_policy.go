@@ -9,8 +9,8 @@ import (
 	"github.com/keepmq/keepmq/client"
 )
 
-// queuePolicy has full queues drop messages, because clients that come from Mosquitto are never refused for
-// another's queue. It changes nothing if there was nothing to import, or if the organisation drops already.
+// queuePolicy makes full queues drop messages, because Mosquitto never refuses a client when another client's queue
+// is full. It changes nothing if there was nothing to import, or if the organisation already drops such messages.
 func (m *mover) queuePolicy(ctx context.Context) error {
 	const name, policy = "client.queue_full", "drop_oldest"
 	if len(m.done) == 0 {

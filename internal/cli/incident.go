@@ -75,7 +75,7 @@ func (e *incidents) withIncident(c *cobra.Command, run runFunc) *cobra.Command {
 	})
 }
 
-// inScope completes the command that ends a text, which would otherwise act on an organisation's incident.
+// inScope adds --all-orgs, if it was given, to the command at the end of a text. Otherwise that would act on an organisation's incident.
 func (e *incidents) inScope(text string) string {
 	if e.allOrgs && strings.Contains(text, "keepmq incident") {
 		return text + " --all-orgs"

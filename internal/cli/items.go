@@ -15,8 +15,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
-// An itemKind says where the API has the items of a noun. That gives the noun a show, unless it has its own,
-// and lets its verbs take a name in place of a generated id.
+// An itemKind says where the API has the items of a noun. With it, the noun gets a show command unless it has
+// its own, and the noun's verbs accept a name in place of a generated id.
 type itemKind struct {
 	noun string
 	path string // of the list; ~ stands for the organisation
@@ -71,7 +71,7 @@ func (e *env) addItemCommands(noun *cobra.Command) {
 	}
 }
 
-// locate returns the server, and the full path for that of an itemKind.
+// locate returns the server, and expands the path of an itemKind to the full path.
 func (e *env) locate(c *cobra.Command, path string) (*remote, string, error) {
 	path, inOrg := strings.CutPrefix(path, "~")
 	if f := c.Flag("installation"); !inOrg || f != nil && f.Value.String() == "true" {
@@ -85,10 +85,10 @@ func (e *env) locate(c *cobra.Command, path string) (*remote, string, error) {
 	return r, "/orgs/" + r.org + path, nil
 }
 
-// generatedID matches a UUID or an API key. It is never taken for a name, so no item can attract the commands for a deleted one.
+// generatedID matches a UUID or an API key. Such a text is never read as a name, so no item can receive commands meant for a deleted one.
 var generatedID = regexp.MustCompile(`^([0-9a-f-]{36}|a-[a-z0-9]{6}-[a-z0-9]{10})$`)
 
-// itemID returns the id of the item with an id or a name. It leaves an unknown one for the command to refuse.
+// itemID returns the id of an item, given its id or its name. It returns an unknown value unchanged, and the command then refuses it.
 func (e *env) itemID(c *cobra.Command, k itemKind, given string) (string, error) {
 	if k.byServer || generatedID.MatchString(given) {
 		return given, nil
@@ -155,7 +155,7 @@ func (e *env) printFields(item resource.Object) error {
 	return e.facts(pairs...)
 }
 
-// creating makes a create from a set command that creates or replaces an item. It refuses a name that the list at path has.
+// creating derives a create command from a set command that creates or replaces an item. It refuses a name that is in the list at path.
 func (e *env) creating(noun, path string, set *cobra.Command) *cobra.Command {
 	c := renamed("create", set)
 	c.Short = "Create " + noun

@@ -43,8 +43,8 @@ func (f *folderFlags) load(c *cobra.Command) (config.Config, error) {
 	return loaded, nil
 }
 
-// keyTarget is whose keys a command is about: the server's, an organisation's, or those of a
-// separate certificate authority, which has no API.
+// keyTarget says whose keys a command acts on: those of the server, of an organisation, or of a separate
+// certificate authority, which has no API.
 type keyTarget struct {
 	folderFlags
 	e *env
@@ -58,7 +58,7 @@ func newKeyTarget(e *env, c *cobra.Command) *keyTarget {
 
 func (t *keyTarget) offline() bool { return t.data != "" || t.file != "" }
 
-// ofOrg follows only the flag: a default organisation must not narrow a rotation unnoticed.
+// ofOrg reports whether --org was given. It ignores the default organisation, which must not narrow a rotation unnoticed.
 func (t *keyTarget) ofOrg(c *cobra.Command) (bool, error) {
 	named := c.Flags().Changed("org")
 	switch {

@@ -34,7 +34,7 @@ func loginServiceDelete(e *env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		x, _ := r.api().GetLoginService(ctx, r.org, a[0]) // deleting takes no right to read it
+		x, _ := r.api().GetLoginService(ctx, r.org, a[0]) // deleting does not need the permission to read
 		if x.Dependent > 0 {
 			e.note("Warning: this locks out the clients that still depend on it: %d.", x.Dependent)
 		}
@@ -101,7 +101,7 @@ func (x *loginServiceFlags) add(c *cobra.Command) {
 	f.BoolVar(&x.disabled, "disabled", false, "refuse its clients")
 }
 
-// change returns what was given, with the contents of the files.
+// change returns a request with the given flags and the contents of the files that they name.
 func (x *loginServiceFlags) change(c *cobra.Command) (in client.LoginServiceChange, err error) {
 	var headers, ca []byte
 	if x.headersFile != "" {

@@ -120,7 +120,7 @@ func (e *env) printBelongings(list client.Belongings) error {
 	return e.table([]string{"ITEM", "NAME", "NOTE"}, rows)
 }
 
-// noteBelongings shows the list ahead of a question, and keeps standard output for the result.
+// noteBelongings shows the list before a question. It leaves standard output free for the result.
 func (e *env) noteBelongings(list client.Belongings) {
 	for _, b := range list.Items {
 		e.note("%s", strings.TrimSpace(b.Item+"  "+b.Name+"  "+belongingNote(b)))
@@ -185,7 +185,7 @@ func (e *env) askAboutBelonging(b client.Belonging) (client.RemovalChoice, error
 	return choice, err
 }
 
-// pick asks for one of some words. A typing mistake does not cost the earlier answers.
+// pick asks for one of the answers. After a typing mistake, the answers to earlier questions are not lost.
 func (e *env) pick(question string, answers ...string) (string, error) {
 	const attempts = 3
 	words := strings.Join(answers, " or ")

@@ -84,7 +84,7 @@ func (e *env) noteRepartition(ctx context.Context, r *remote, o client.Org) {
 		return
 	}
 	now, err := r.api().GetPartitions(ctx, o.ID)
-	if err != nil || !now.Changing { // others than administrators are refused
+	if err != nil || !now.Changing { // only administrators may ask
 		return
 	}
 	if now.Paused {

@@ -192,7 +192,7 @@ func (e *env) printLines(title string, lines []string) {
 	}
 }
 
-// A credentialFile collects new secrets. It is only added to, so that a second run keeps those of the first.
+// A credentialFile collects new secrets. It is append-only, so that a second run keeps the secrets of the first.
 type credentialFile struct {
 	name string
 	file *os.File
@@ -216,7 +216,7 @@ func (f *credentialFile) open() error {
 	return err
 }
 
-// makePrivate lets only its owner read a file that exists. It refuses links and devices.
+// makePrivate makes an existing file readable only by its owner. It refuses links and devices.
 func makePrivate(path string) error {
 	info, err := os.Lstat(path)
 	if errors.Is(err, os.ErrNotExist) {

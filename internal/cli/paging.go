@@ -15,16 +15,16 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
-// A pager follows a list command through its pages. With --all, the command runs once for each,
-// and what it prints is joined as it comes, so that no size of fleet has to fit into memory.
+// A pager follows a list command through its pages. With --all, the command runs once for each page and the
+// output is streamed, so that the whole fleet never has to fit into memory.
 type pager struct {
 	all     bool
 	next    string // the position after the page that was just printed
-	later   bool   // that is not the first page
+	later   bool   // that page was not the first
 	printed bool   // a row or an item has been printed
 }
 
-// addPaging gives --all to a command that has --after, and has it say when a list is cut short.
+// addPaging adds --all to a command that has --after, and makes the command say when a list is cut short.
 func (e *env) addPaging(c *cobra.Command) {
 	flags := c.Flags()
 	ownAll := flags.Lookup("all") != nil
@@ -94,7 +94,7 @@ func (e *env) printJSONPage(page resource.Object, listField string) error {
 	return err
 }
 
-// pageOfMany notes the position after a page in JSON. It returns the field with the page's list if that is to be joined with others.
+// pageOfMany records the position after a JSON page. If the page is to be joined with others, it returns the field that holds its list.
 func (p *pager) pageOfMany(raw []byte) (page resource.Object, listField string) {
 	if p == nil || json.Unmarshal(raw, &page) != nil {
 		return nil, ""

@@ -43,7 +43,7 @@ func personExport(e *env) *cobra.Command {
 	return exporting(e, c)
 }
 
-// exporting makes c download the data of the person whom its argument names, or else of the caller.
+// exporting makes c download the data of the person that its argument names, or the caller's data if there is no argument.
 func exporting(e *env, c *cobra.Command) *cobra.Command {
 	var file string
 	c.Flags().StringVarP(&file, "out", "o", "", "the ZIP file to write")

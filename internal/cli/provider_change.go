@@ -67,7 +67,7 @@ func providerSet(e *env) *cobra.Command {
 	})
 }
 
-// keepOmittedSettings completes in from the provider of that name, if there is one.
+// keepOmittedSettings fills the omitted fields of the request from the existing provider of that name, if there is one.
 func (e *env) keepOmittedSettings(ctx context.Context, c *cobra.Command, r *remote, name string, in *client.SignInSettings) error {
 	omitted := func(flag string) bool { return !c.Flags().Changed(flag) }
 	isComplete := !omitted("issuer") && !omitted("client-id") && !omitted("role")
@@ -112,14 +112,14 @@ func providerDelete(e *env) *cobra.Command {
 	})
 }
 
-// A lossQuestion is the flags of a command that may take access from the members of a provider.
+// A lossQuestion holds the flags of a command that may take access away from the members of a provider.
 type lossQuestion struct{ yes, dryRun *bool }
 
 func askAboutLosses(c *cobra.Command) lossQuestion {
 	return lossQuestion{yes: yesFlag(c), dryRun: c.Flags().Bool("dry-run", false, "name who and what would lose access, and change nothing")}
 }
 
-// run names who would lose what by some settings, or with nil by deletion, and asks at a terminal. It reports whether to go on.
+// run lists the access that members would lose through the settings (nil: through deletion), and asks at a terminal. It reports whether to continue.
 func (q lossQuestion) run(ctx context.Context, e *env, r *remote, name string, settings *client.SignInSettings) (bool, error) {
 	losses, err := r.api().PreviewSignInProvider(ctx, r.org, name, client.ProviderProposal{Settings: valueOf(settings)})
 	if *q.dryRun {

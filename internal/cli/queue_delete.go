@@ -54,7 +54,7 @@ func queueDelete(e *env) *cobra.Command {
 	})
 }
 
-// deleteOfflineQueues asks with the number of sessions that match, and then deletes them.
+// deleteOfflineQueues shows how many sessions match, asks for confirmation, and then deletes them.
 func (e *env) deleteOfflineQueues(ctx context.Context, r *remote, filter client.OfflineQueueFilter, yes bool) error {
 	if !yes && !filter.DryRun {
 		trial := filter

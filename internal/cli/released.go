@@ -53,7 +53,7 @@ func addReleasedFlags(c *cobra.Command) {
 	}
 }
 
-// releasedAlarmCommands are those for rules that were directly below keepmq alarm.
+// releasedAlarmCommands returns the commands for rules that earlier releases had directly below keepmq alarm.
 func releasedAlarmCommands(e *env) []*cobra.Command {
 	all := []*cobra.Command{
 		alarmRuleCreate(e), alarmRuleSet(e), alarmRuleDelete(e),

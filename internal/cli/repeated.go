@@ -23,7 +23,7 @@ func (r repeatRemedy) isFor(c *cobra.Command) bool {
 	return slices.ContainsFunc(r.commands, func(start string) bool { return strings.HasPrefix(commandName(c), start) })
 }
 
-// repeatRemedies has the general ones first, so that later ones replace them.
+// repeatRemedies lists the general remedies first, so that later entries override them.
 var repeatRemedies = []repeatRemedy{
 	{[]string{""}, "device group type rule channel topic address", "give it once, and run the command again for each of the others"},
 	{[]string{""}, "where", `join the conditions with "and" or "or"`},

@@ -192,7 +192,7 @@ func backupDrill(e *env) *cobra.Command {
 	})
 }
 
-// drill tries one place, and tells the result to r unless that is nil.
+// drill tests one place, and reports the result to r unless r is nil.
 func (e *env) drill(ctx context.Context, r *remote, from *sourceFlags, in archive.Archive, dir string) error {
 	var found node.DrillReport
 	_, err := e.readBackup(ctx, from, in, func(src *backup.Source) (err error) {

@@ -70,8 +70,8 @@ func readRouteFiles(c *cobra.Command, in *client.RouteChange, given explicit) er
 	return nil
 }
 
-// completeRoute reads the files and the password into in. A password is asked for along with a user name.
-// It returns the settings that were given, since an empty one must be sent too.
+// completeRoute reads the files and the password into the request. If a user name is given, it asks for the
+// password. It returns the settings that were given, since an empty one must be sent too.
 func (e *env) completeRoute(c *cobra.Command, in *client.RouteChange) (explicit, error) {
 	given := explicit{
 		"from": "", "to": "", "where": "", "transform": "", "username": "", "table": "", "layout": "", "sasl": "", "region": "",
@@ -292,7 +292,7 @@ func (e *env) printRouteFailures(page client.ListRouteFailure) error {
 
 type failedOp = setOp[client.RouteFailureChoice, client.RouteFailureCount]
 
-// changeFailed posts a choice of failed messages: the one that the second argument names, or all.
+// changeFailed applies change to the failed message that the second argument names, or to all failed messages.
 func (e *env) changeFailed(c *cobra.Command, r *remote, a []string, change failedOp, done string) error {
 	var choice client.RouteFailureChoice
 	if len(a) > 1 {

@@ -23,7 +23,7 @@ func whenUnlocked(ctx context.Context, e *env, c config.Config, run func() error
 		if err != nil {
 			return err
 		}
-		if err := run(); !keyring.IsLocked(err) { // otherwise the service has gone again
+		if err := run(); !keyring.IsLocked(err) { // if it is locked, the key service is unavailable again
 			return err
 		}
 	}

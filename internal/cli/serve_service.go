@@ -16,18 +16,18 @@ import (
 // serviceData is the data folder of the packages and the image.
 const serviceData = "/var/lib/keepmq/data"
 
-// A keptWelcome is the output of a start in both its forms.
+// A keptWelcome is the saved start-up output with the first credentials, as text and as JSON.
 type keptWelcome struct {
 	Text string
 	JSON welcome
 
-	// What else it takes to write Text again with other codes.
+	// These fields are needed to write Text again with new codes.
 	Listening, DeviceHost string
 	Edge, Public          bool
 }
 
-// renewCodes gets the current sign-in codes from a cluster in which nobody has signed in yet.
-// The kept ones are void when another node has made new ones.
+// renewCodes gets the current sign-in codes from a cluster in which nobody has signed in yet. The saved codes
+// are invalid once another node has made new ones.
 func (k *keptWelcome) renewCodes(ctx context.Context, dir string) error {
 	if k.JSON.Node == 0 {
 		return nil

@@ -45,7 +45,7 @@ func simulateCommand(e *env) *cobra.Command {
 	})
 }
 
-// removeSimulations removes what earlier runs have left. Unless asked to, it refuses to remove a fleet that runs.
+// removeSimulations removes the remains of earlier runs. It refuses to remove a running fleet, unless asked is set.
 func (e *env) removeSimulations(ctx context.Context, r *remote, asked bool) error {
 	api := r.bareAPI()
 	me, err := api.GetMe(ctx)

@@ -22,7 +22,7 @@ import (
 	"github.com/keepmq/keepmq/internal/device/desired/document"
 )
 
-// A stateChange is the flags that keepmq state set and unset share.
+// A stateChange holds the flags that keepmq state set and unset share.
 type stateChange struct {
 	stateTarget
 	ifVersion  int64
@@ -84,7 +84,7 @@ func stateSet(e *env) *cobra.Command {
 	})
 }
 
-// readStateFile returns the object in a file, or none for no name.
+// readStateFile returns the object in a file, or no object if name is empty.
 func (e *env) readStateFile(name string) (document.Object, error) {
 	if name == "" {
 		return nil, nil
@@ -156,7 +156,7 @@ func stateUnset(e *env) *cobra.Command {
 	})
 }
 
-// removal returns the patch that removes keys. It refuses one that is not there, which may be misspelt or a default.
+// removal returns the patch that removes keys. It refuses a key that is not set, since that may be misspelt or come from a default.
 func (t stateTarget) removal(ctx context.Context, e *env, keys []string) (patch document.Object, err error) {
 	r, err := e.inOrg(ctx)
 	if err != nil {
@@ -186,7 +186,6 @@ func (t stateTarget) removal(ctx context.Context, e *env, keys []string) (patch 
 	return patch, nil
 }
 
-// apply sends a change, waits if that was asked for, and prints the result.
 // preview is the dry run of a change of defaults.
 func (f stateChange) preview(e *env, c *cobra.Command, r *remote) error {
 	if f.device != "" {
@@ -199,6 +198,7 @@ func (f stateChange) preview(e *env, c *cobra.Command, r *remote) error {
 	return e.printDryRun("change the defaults of", chosen)
 }
 
+// apply sends a change, waits if that was asked for, and prints the result.
 func (f stateChange) apply(e *env, c *cobra.Command, patch document.Object) error {
 	if f.wait < 0 {
 		return usage(c, "--wait must not be negative")
@@ -278,7 +278,7 @@ func (f stateChange) awaitAll(ctx context.Context, r *remote) error {
 	return hint("the change stays; see: keepmq state lagging", "not all devices have caught up in %v, such as %s", f.wait, found.Items[0].Device)
 }
 
-// pollUntil asks until the answer is true or the time is over. It outlasts a restart of the server.
+// pollUntil polls until the result is true or the time limit has passed. It keeps polling while the server restarts.
 func pollUntil(ctx context.Context, limit, longestPause time.Duration, ask func() (bool, error)) (bool, error) {
 	deadline := time.Now().Add(limit)
 	pause := sleep.Backoff{Min: 50 * time.Millisecond, Max: longestPause}

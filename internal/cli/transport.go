@@ -17,7 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/warning"
 )
 
-// An exchange is what is kept of a command's latest request.
+// An exchange records a command's latest request.
 type exchange struct {
 	server string
 	answer []byte // as the server sent it; nil unless it is a success and was read to its end
@@ -167,7 +167,7 @@ func (r *remote) download(w io.Writer, fields explicit, open func(*client.Client
 	return nil
 }
 
-// downloadFile is download into a file, which is whole or not there.
+// downloadFile is download into a file, which it writes atomically.
 func (r *remote) downloadFile(name string, fields explicit, open func(*client.Client) (io.ReadCloser, error)) error {
 	return replaceFile(name, func(w io.Writer) error { return r.download(w, fields, open) })
 }

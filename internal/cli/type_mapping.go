@@ -49,7 +49,7 @@ func (f *mappingFlags) add(c *cobra.Command) {
 	_ = c.RegisterFlagCompletionFunc("preset", cobra.FixedCompletions(presets, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 }
 
-// over returns m with the flags that were given, and whether there were any.
+// over applies the given flags to m, and reports whether any flag was given.
 func (f *mappingFlags) over(c *cobra.Command, m client.Mapping) (client.Mapping, bool) {
 	changed := false
 	given := func(name string) bool {
@@ -80,7 +80,7 @@ func (f *mappingFlags) over(c *cobra.Command, m client.Mapping) (client.Mapping,
 	return m, changed
 }
 
-// templates returns those of one role after its flag was given. An empty one alone removes them all.
+// templates returns the topic templates of one role after its flag was given. A single empty value removes them all.
 func (f *mappingFlags) templates(before, given []string) (after []string) {
 	if f.keep {
 		after = slices.Clone(before)

@@ -21,7 +21,7 @@ func (c *condition) String() string { return string(*c) }
 // Type implements pflag.Value.
 func (c *condition) Type() string { return "condition" }
 
-// Set implements pflag.Value. It refuses what would silently choose more devices than were meant.
+// Set implements pflag.Value. It refuses a value that would silently choose more devices than were meant.
 func (c *condition) Set(text string) error {
 	if strings.TrimSpace(text) == "" {
 		return errors.New("the condition is empty; leave the flag out instead")

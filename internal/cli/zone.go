@@ -40,8 +40,8 @@ func (z *zoneFlag) location() *time.Location {
 	return z.zone
 }
 
-// name returns the zone as the server takes it. If this computer's zone has no name that
-// can be found, as on Windows, it is the present offset.
+// name returns the zone in the form that the server expects. If the name of this computer's zone cannot be
+// found, as on Windows, it returns the present offset.
 func (z *zoneFlag) name() string {
 	if z.zone != nil {
 		return z.zone.String()
@@ -53,7 +53,7 @@ func (z *zoneFlag) name() string {
 	return time.Now().Format("-07:00")
 }
 
-// clockTime writes a time with all its decimals. It adds the offset in the hour that the clocks show twice.
+// clockTime formats a time with all its decimals. It adds the offset during the hour that repeats when daylight saving time ends.
 func clockTime(t time.Time) string {
 	const layout = time.DateTime + ".999999999"
 	text := t.Format(layout)
