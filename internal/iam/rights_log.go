@@ -35,9 +35,8 @@ func (r *Core) LogEffects(ctx context.Context, tx *store.Tx, effects ...Effect) 
 	return r.RightsLog.Append(ctx, tx, c)
 }
 
-// LogAhead runs a change that has transactions of its own, such as the certificate authority's.
-// It records e first, so the next leader knows of it wherever this one dies.
-// change must announce what it did before it returns.
+// LogAhead runs a change that has transactions of its own, such as the certificate authority's. It records e first, so the next
+// leader knows of the change, at whatever point this leader fails. The function change must announce its effects before it returns.
 func (r *Core) LogAhead(ctx context.Context, e Effect, change func() error) error {
 	if r.RightsLog == nil {
 		return change()

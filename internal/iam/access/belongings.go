@@ -30,14 +30,14 @@ type Belonging struct {
 	Owner  auth.Principal
 	Seen   bool   // the member does not own it, and was shown its token
 	SeenBy string // with Seen: which member
-	// Unsure goes with Seen, and says that it is no longer known who was shown the token.
+	// Unsure is set only with Seen. It means that it is no longer known who was shown the token.
 	Unsure bool
 	Secret bool   // it has a token or an address that the member may know
 	Idle   bool   // somebody has disabled or paused it
 	Ends   string // why it cannot be handed over, or ""
 	Note   string // what else to know before deciding
 
-	// Uses are the permissions that decide what it does, and Needs those without which it does nothing.
+	// Uses are the permissions that affect what it does. Needs are the permissions without which it cannot work at all.
 	Uses, Needs rbac.Set
 	NeedsAll    bool // it needs them for all devices
 
@@ -68,24 +68,24 @@ func (b Belonging) noun() string {
 	return b.Kind
 }
 
-// Owners are some members and the API keys that descend from them. Each leads to its member's id.
+// Owners maps some members, and the API keys that descend from them, to the member's id.
 type Owners map[auth.Principal]string
 
 // Has reports whether p is one of them.
 func (o Owners) Has(p auth.Principal) bool { return o.MemberOf(p) != "" }
 
-// MemberOf returns the id of the member whom p is or descends from, or "".
+// MemberOf returns the id of the member that p is, or that p descends from. It returns "" if there is none.
 func (o Owners) MemberOf(p auth.Principal) string {
 	p.Org = ""
 	return o[p]
 }
 
-// A Step changes one belonging of the organisation e.Org. It gives e an Action if that deserves an audit record of its own.
+// A Step changes one belonging of the organisation e.Org. It sets e.Action if the change needs an audit record of its own.
 type Step func(ctx context.Context, tx *store.Tx, b Belonging, e *iam.Effect) error
 
 // A Handler is how a package lists, hands over and ends its belongings. Its functions check no permission.
 type Handler struct {
-	// Read is what it takes in the whole organisation to learn of others' belongings, and Write what it takes to receive one.
+	// Read is needed, for the whole organisation, to see the belongings of others. Write is needed to receive a belonging.
 	Read, Write rbac.Set
 	// OnSide is optional. It refuses a belonging that a caller who is limited to groups may not learn of.
 	OnSide func(side records.Side, ctx context.Context, tx *store.Tx, id string) error
@@ -93,7 +93,7 @@ type Handler struct {
 	Lasting bool
 
 	List func(ctx context.Context, tx *store.Tx, org auth.OrgID, owners Owners) ([]Belonging, error)
-	// ListSeen is optional. It lists what others own and one of owners was shown the secret of.
+	// ListSeen is optional. It lists the belongings of others whose secret was shown to one of owners.
 	ListSeen func(ctx context.Context, tx *store.Tx, org auth.OrgID, person string, owners Owners) ([]Belonging, error)
 
 	// End deletes a belonging.
@@ -109,14 +109,14 @@ type Handler struct {
 // AddBelongings makes more kinds of belongings known. Call it before the first request.
 func (r *Guard) AddBelongings(handlers ...*Handler) { r.handlers = append(r.handlers, handlers...) }
 
-// Belongings returns all that a member owns, and the API keys of others whose tokens they were shown.
-// An API key stands before all that it owns. It checks no permission; see Visible.
+// Belongings returns everything that a member owns, and the API keys of others whose tokens the member was
+// shown. An API key is listed before the belongings that it owns. It checks no permission; see Visible.
 func (r *Guard) Belongings(ctx context.Context, tx *store.Tx, org auth.OrgID, person string) ([]Belonging, error) {
 	all, err := r.BelongingsOf(ctx, tx, org, person)
 	return all[person], err
 }
 
-// BelongingsOf is Belongings for many members at once, by person. Keys that are Unsure go to the first.
+// BelongingsOf is Belongings for many members at once, by person. Keys that are Unsure are listed under the first person.
 func (r *Guard) BelongingsOf(ctx context.Context, tx *store.Tx, org auth.OrgID, people ...string) (map[string][]Belonging, error) {
 	if len(people) == 0 {
 		return nil, nil
@@ -214,7 +214,7 @@ func readOwners(ctx context.Context, tx *store.Tx, org auth.OrgID, people []stri
 	return owners, depth, nil
 }
 
-// Visible returns those belongings of a member that a, who holds h, may learn of. Everybody may learn what they own.
+// Visible returns those of a member's belongings that the actor, whose rights are h, may see. Everybody may see their own.
 func Visible(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.Holder, org auth.OrgID, person string, all []Belonging) ([]Belonging, error) {
 	isOwn := a.Self() && a.Principal.ID == person
 	forSome, forAll := rbac.Allow(h), rbac.AllowForAll(h)
@@ -242,7 +242,7 @@ func Visible(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.Holder, org 
 	return visible, nil
 }
 
-// NameBelongings returns a list for a sentence. It names up to most of those in all that are Visible, and counts the rest.
+// NameBelongings returns a list for use in a sentence. It names the Visible belongings, up to the limit most, and counts the rest.
 func NameBelongings(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.Holder, org auth.OrgID, person string, all []Belonging, most int) (string, error) {
 	visible, err := Visible(ctx, tx, a, h, org, person, all)
 	if err != nil {

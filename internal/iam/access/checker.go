@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A Checker is the questions that packages outside iam may ask of a Guard.
+// A Checker has the methods of a Guard that packages outside iam may call.
 type Checker interface {
 	Exists(ctx context.Context, p auth.Principal) (bool, error)
 	May(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission, scope rbac.Scope) error
@@ -23,7 +23,7 @@ type Checker interface {
 	Dependents
 }
 
-// Receivers is the questions about who may receive readings and alerts.
+// Receivers has the methods that decide who may receive readings and alerts.
 type Receivers interface {
 	Receivable(ctx context.Context, a iam.Actor, org auth.OrgID) (DeviceSet, error)
 	MayReceiveFrom(ctx context.Context, a iam.Actor, org auth.OrgID, d records.DeviceName) error

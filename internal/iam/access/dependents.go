@@ -28,8 +28,9 @@ func (r *Guard) References() resource.References {
 	return *all
 }
 
-// WarnOfDependents tells a which alarm rules, contacts, reports and automations depend on what tx removes, once tx has committed.
-// Call it before the rows are deleted, since some references are deleted with them. What a may not see is only counted.
+// WarnOfDependents warns the actor, after tx commits, of the alarm rules, contacts, reports and automations that
+// depend on the removed items. Call it before the rows are deleted, since some references are deleted with them.
+// Dependents that the actor may not see are only counted.
 func (r *Guard) WarnOfDependents(ctx context.Context, tx *store.Tx, a iam.Actor, removal resource.Removal) error {
 	if !warning.IsCollected(ctx) || len(removal.Names) == 0 {
 		return nil
@@ -45,7 +46,7 @@ func (r *Guard) WarnOfDependents(ctx context.Context, tx *store.Tx, a iam.Actor,
 	warn := func() {
 		allowed, err := r.AllowedForAll(ctx, a, removal.Org)
 		if err != nil {
-			allowed = 0 // the change is made, so say what can be said
+			allowed = 0 // the change is already made, so still give the warning
 		}
 		for _, kind := range kindsOf(a, allowed, all) {
 			warning.From(ctx).Add(kind.warning(removal.Label))
@@ -59,7 +60,7 @@ func (r *Guard) WarnOfDependents(ctx context.Context, tx *store.Tx, a iam.Actor,
 	return nil
 }
 
-// mayName reports whether a may learn the name of d. allowed is what a may do in the whole organisation.
+// mayName reports whether the actor may see the name of d. allowed has the actor's permissions for the whole organisation.
 func mayName(a iam.Actor, allowed rbac.Set, d resource.Dependent) bool {
 	isDelegated := a.Scoped || a.Ceiling != nil
 	if d.Owner == a.Principal.Kind.String()+":"+a.Principal.ID && !isDelegated {
@@ -69,7 +70,7 @@ func mayName(a iam.Actor, allowed rbac.Set, d resource.Dependent) bool {
 	return needed != 0 && allowed.Covers(needed)
 }
 
-// A dependentKind is the dependents with one noun.
+// A dependentKind groups the dependents that have the same noun.
 type dependentKind struct {
 	noun  string
 	names []string // quoted; only those that the caller may learn
@@ -91,7 +92,8 @@ func kindsOf(a iam.Actor, allowed rbac.Set, all []resource.Dependent) (kinds []d
 	return kinds
 }
 
-// NameDependents returns texts such as `alarm rule "Thaw"`, up to most for each noun. It counts the rest, and what a may not see.
+// NameDependents returns texts such as `alarm rule "Thaw"`, up to the limit most for each noun. It counts the
+// rest, and those that the actor may not see.
 func NameDependents(a iam.Actor, allowed rbac.Set, all []resource.Dependent, most int) []string {
 	var texts resource.Sentences
 	for _, kind := range kindsOf(a, allowed, all) {

@@ -12,8 +12,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// externalAccount reads the account of an unregistered client. It has no row of its own,
-// and exists for as long as its issuer accepts such clients.
+// externalAccount reads the account of an unregistered client. The account has no row of its own, and exists for
+// as long as its issuer accepts such clients.
 const externalAccount = `SELECT i.uid, '', i.disabled OR o.disabled, o.profile, NULL, NULL, 0, 0, NULL, NULL, 0, i.rules, '',
 	'', FALSE, FALSE, FALSE, FALSE, o.any_client, FALSE, 0
 	FROM issuer i JOIN org o ON o.id = i.org WHERE i.org = $1 AND i.name = $2 AND i.unregistered`

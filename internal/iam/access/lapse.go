@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// lapseOf returns why an API key, which holds held, can do nothing, or "" if it can do something.
+// lapseOf returns the reason why an API key with the rights in held can do nothing, or "" if it can do something.
 func (r *Guard) lapseOf(ctx context.Context, tx *store.Tx, key records.Application, held Membership) (records.Lapse, error) {
 	if RightsIn(held.Parts).Set() != 0 {
 		return "", nil
@@ -34,8 +34,8 @@ func stoppedKey(lapse records.Lapse) string {
 	return "the API key has no rights, because " + lapse.OfKey()
 }
 
-// KeyLapse returns why the owner of an API key keeps it from working, as signing in with it would find out.
-// It also returns the account. Do not call it in a transaction.
+// KeyLapse returns the reason why an API key does not work because of its owner, as a sign-in with the key would
+// find it. It also returns the account. Do not call it in a transaction.
 func (r *Guard) KeyLapse(ctx context.Context, key auth.Principal) (records.Lapse, *Account, error) {
 	a, err := r.Account(ctx, key, func(*Account) bool { return true })
 	if err != nil {
@@ -57,7 +57,7 @@ func (r *Guard) KeyLapse(ctx context.Context, key auth.Principal) (records.Lapse
 	return "", a, nil
 }
 
-// IsLocked reports whether a lock shuts out p, wherever it comes from.
+// IsLocked reports whether a lock shuts out p, from whichever address p connects.
 func (r *Guard) IsLocked(ctx context.Context, p auth.Principal) (bool, error) {
 	err := r.Unlocked(ctx, LockedPrincipal(p))
 	if err != nil && errs.CodeOf(err) == errs.Denied {

@@ -43,8 +43,8 @@ func (r *Guard) readTopics(ctx context.Context, tx *store.Tx, org auth.OrgID, ge
 	return table, nil
 }
 
-// readOwnDevices completes the account of an MQTT user by the mapped devices that have its
-// name. The user is their own credential, so it is confined and disabled with them.
+// readOwnDevices completes the account of an MQTT user with the mapped devices that have the user's name. The
+// user is the credential of those devices, so it is confined and disabled together with them.
 func readOwnDevices(ctx context.Context, tx *store.Tx, a *Account) error {
 	if a.Profile != records.ProfilePlain || !a.topics.HasDevices() {
 		return nil

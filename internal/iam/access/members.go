@@ -19,8 +19,8 @@ type groupKey struct {
 	id  string
 }
 
-// A memberCache has the devices of the groups that have been asked for. All grants share them, and a change
-// to a group of a million reads only the devices that have moved.
+// A memberCache holds the devices of the groups that have been requested. All grants share it. After a change to
+// a group, even one of a million devices, only the devices that have moved are read.
 type memberCache struct {
 	mu     sync.Mutex // guards groups
 	groups map[groupKey]*nameset.Cache

@@ -14,8 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Messaging is the questions about retained messages and clients that packages outside iam
-// may ask of a Guard.
+// Messaging has the methods of a Guard about retained messages and clients that packages outside iam may call.
 type Messaging interface {
 	May(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission, scope rbac.Scope) error
 	TopicGrant(ctx context.Context, a iam.Actor, org auth.OrgID) (*auth.Grant, error)
@@ -24,8 +23,8 @@ type Messaging interface {
 	MayDisconnect(ctx context.Context, a iam.Actor, who auth.Principal) error
 }
 
-// permitAny is Permit for the first of the permissions that a has. If a has none, the
-// error names the first.
+// permitAny is Permit for the first of the permissions that the actor has. If the actor has none, the error
+// names the first permission.
 func (r *Guard) permitAny(ctx context.Context, a iam.Actor, org auth.OrgID, permissions ...rbac.Permission) (context.Context, rbac.Holder, error) {
 	h, err := r.Holder(ctx, a, org)
 	if err != nil {
@@ -35,8 +34,8 @@ func (r *Guard) permitAny(ctx context.Context, a iam.Actor, org auth.OrgID, perm
 	return r.Permit(ctx, a, org, permissions[max(i, 0)], rbac.SomeDevices)
 }
 
-// TopicGrant returns the grant that a would have over MQTT now, for requests that reach
-// messages in another way. It refuses an actor who may receive nothing.
+// TopicGrant returns the grant that the actor would have over MQTT now, for requests that reach messages in
+// another way. It refuses an actor who may receive nothing.
 func (r *Guard) TopicGrant(ctx context.Context, a iam.Actor, org auth.OrgID) (*auth.Grant, error) {
 	ctx, h, err := r.permitAny(ctx, a, org, rbac.EventReceive, rbac.CommandReceive, rbac.MonitorReceive)
 	if err != nil {
@@ -85,8 +84,8 @@ func (r *Guard) TopicGrant(ctx context.Context, a iam.Actor, org auth.OrgID) (*a
 	return profile.Grant(o.Profile, id)
 }
 
-// clientPermissions returns what it takes to see, and to disconnect, a kind of client. They are
-// the permissions to see and to disable its account.
+// clientPermissions returns the permissions needed to see, and to disconnect, a kind of client. They are the
+// permissions to see and to disable its account.
 func clientPermissions(kind auth.Kind) (see, disconnect rbac.Permission, ok bool) {
 	switch kind {
 	case auth.Device, auth.Gateway:
@@ -129,8 +128,8 @@ func (r *Guard) MayDisconnect(ctx context.Context, a iam.Actor, who auth.Princip
 	return r.MayForClient(ctx, a, who.Org, disconnect, who)
 }
 
-// MayDisconnectKind reports whether the permissions in set can cover clients of a kind.
-// It is for deciding what to offer; MayDisconnect decides.
+// MayDisconnectKind reports whether the permissions in set can cover clients of a kind. Use it only to choose
+// which actions to offer; MayDisconnect makes the actual decision.
 func MayDisconnectKind(set rbac.Set, kind auth.Kind) bool {
 	_, disconnect, ok := clientPermissions(kind)
 	return ok && set.Has(disconnect)

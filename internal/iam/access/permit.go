@@ -14,10 +14,10 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Permit is the permission check: it decides whether a may do p in org, for all that scope covers.
-// To a stranger, the organisation does not exist.
+// Permit is the permission check: it decides whether the actor has permission p in org, for everything that
+// scope covers. To an actor from outside the organisation, it reports that the organisation does not exist.
 //
-// The context that it returns confines transactions to org. The holder says which groups a reaches with p.
+// The returned context confines transactions to org. The returned holder says for which groups the actor has p.
 func (r *Guard) Permit(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission, scope rbac.Scope) (context.Context, rbac.Holder, error) {
 	if scope == nil {
 		return ctx, rbac.Holder{}, fmt.Errorf("the check of %q has no scope", p)
@@ -59,7 +59,7 @@ func (r *Guard) PermitAccounts(ctx context.Context, a iam.Actor, org auth.OrgID,
 	return ctx, records.SideOf(a, org, h, p), err
 }
 
-// About returns the scope of what is known about a client. Only devices belong to groups.
+// About returns the scope that covers information about a client. Only devices belong to groups.
 func About(who auth.Principal) rbac.Scope {
 	if who.Kind != auth.Device && who.Kind != auth.Gateway {
 		return rbac.WholeOrg
@@ -116,8 +116,8 @@ func (r *Guard) checkScope(ctx context.Context, org auth.OrgID, h rbac.Holder, p
 	}
 }
 
-// Unlimited refuses a holder whose rights are for some devices only, where there
-// is no telling whose devices are concerned.
+// Unlimited refuses a holder whose rights cover only some devices. Use it where it cannot be known which devices
+// a request concerns.
 func Unlimited(h rbac.Holder) error {
 	if h.Limited {
 		return errs.E(errs.Denied, "rights that are limited to resource groups do not cover this")

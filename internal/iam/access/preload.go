@@ -25,8 +25,8 @@ func (r *Guard) Cached(p auth.Principal) *Account {
 	return a
 }
 
-// Preload caches the accounts of the devices, gateways and MQTT users among refs. It takes one
-// transaction for each device type, and one for the users of each organisation.
+// Preload caches the accounts of the devices, gateways and MQTT users among refs. It uses one transaction for
+// each device type, and one for the users of each organisation.
 func (r *Guard) Preload(ctx context.Context, refs []auth.Ref) error {
 	missing := map[accountGroup][]string{}
 	for _, ref := range refs {
@@ -56,7 +56,7 @@ func (r *Guard) Preload(ctx context.Context, refs []auth.Ref) error {
 }
 
 func (r *Guard) preloadGroup(ctx context.Context, group accountGroup, names []string) error {
-	// The generations come before the transaction, so that no row is cached after a change has made it stale.
+	// Read the generations before the transaction, so that no row is cached after a change has made it stale.
 	_, generation := r.known.get(auth.Principal{})
 	topics, topicsGeneration := r.topics.Get(group.org)
 	return r.core.DB.View(iam.ForOrg(ctx, group.org), func(tx *store.Tx) error {

@@ -14,8 +14,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// reusedIDs returns auth.Spec.Reused for h, who reaches the named devices. It reads no more
-// tombstones than their number calls for. Whoever is not limited could see the deleted devices too.
+// reusedIDs returns auth.Spec.Reused for the holder h, who reaches the named devices. The number of those
+// devices bounds how many tombstones it reads. A holder without limits could see the deleted devices too.
 func reusedIDs(ctx context.Context, tx *store.Tx, org auth.OrgID, h rbac.Holder, names nameset.Union) (map[string]int64, error) {
 	if !h.Limited {
 		return nil, nil
@@ -56,8 +56,8 @@ func tombstonesOf(ctx context.Context, tx *store.Tx, org auth.OrgID, names []str
 	return all, nil
 }
 
-// Predates reports whether a message that arrived at a time is from a deleted device, which is not
-// in the set even if the present one with its TYPE:ID is.
+// Predates reports whether a message that arrived at the given time is from a deleted device. A deleted device
+// is not in the set, even if the present device with the same TYPE:ID is.
 func (s DeviceSet) Predates(name string, arrived time.Time) bool {
 	reused, found := s.reused[name]
 	return found && arrived.UnixMilli() < reused

@@ -26,8 +26,8 @@ type DeviceSet struct {
 // to no device. A set contains all of those topics or none.
 func (s DeviceSet) Has(name string) bool { return s.all || s.names.Has(name) || s.every.IsDevice(name) }
 
-// Receivable returns the devices whose events a may receive now. It returns an error if
-// a lacks the permission altogether.
+// Receivable returns the devices whose events the actor may receive now. It returns an error if the actor lacks
+// the permission altogether.
 func (r *Guard) Receivable(ctx context.Context, a iam.Actor, org auth.OrgID) (DeviceSet, error) {
 	ctx, h, err := r.Permit(ctx, a, org, rbac.EventReceive, rbac.SomeDevices)
 	if err != nil {
@@ -75,8 +75,7 @@ func (r *Guard) Receivable(ctx context.Context, a iam.Actor, org auth.OrgID) (De
 	return set, nil
 }
 
-// AllowedForAll returns what a may do now in the whole organisation, not only in some
-// resource groups.
+// AllowedForAll returns the permissions that the actor has now for the whole organisation, not only for some resource groups.
 func (r *Guard) AllowedForAll(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Set, error) {
 	h, err := r.Holder(ctx, a, org)
 	if err != nil {
@@ -91,8 +90,8 @@ func (r *Guard) AllowedForAll(ctx context.Context, a iam.Actor, org auth.OrgID) 
 	return allowedForAll(h, o), nil
 }
 
-// allowedForAll returns what h may do in the whole of o. As in Receivable, receiving the
-// events on free topics also takes the permission to receive commands.
+// allowedForAll returns the permissions that h has for the whole of o. As in Receivable, receiving the events on
+// free topics also needs the permission to receive commands.
 func allowedForAll(h rbac.Holder, o records.Org) rbac.Set {
 	set := rbac.AllowForAll(h)
 	if o.Profile != profile.IoT2 && !set.Has(rbac.CommandReceive) {

@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// MayForClient is May for the connection of a client. That of a gateway serves all its devices, so a must reach those too.
+// MayForClient is May for a client's connection. A gateway's connection serves all its devices, so the actor must reach those too.
 func (r *Guard) MayForClient(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission, who auth.Principal) error {
 	scope := About(who)
 	if scope == rbac.WholeOrg {

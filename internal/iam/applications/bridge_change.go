@@ -61,8 +61,8 @@ func (c BridgeChange) applyTo(before Bridge) (Bridge, error) {
 	return b, b.check()
 }
 
-// ReplaceBridge changes a bridge in place. It keeps its API key, and so its queue, and stays paused
-// if it is. From now on it may do no more than a may.
+// ReplaceBridge changes a bridge in place. The bridge keeps its API key, and so its queue, and a paused bridge
+// stays paused. From now on, the bridge's rights are limited to those of the actor.
 func (r *Service) ReplaceBridge(ctx context.Context, a iam.Actor, org auth.OrgID, name string, c BridgeChange) (Bridge, error) {
 	ctx, h, err := r.access.Permit(ctx, a, org, rbac.BridgeWrite, rbac.WholeOrg)
 	if err != nil {
@@ -97,7 +97,7 @@ func (r *Service) ReplaceBridge(ctx context.Context, a iam.Actor, org auth.OrgID
 	return b.public(), err
 }
 
-// takeOverKey makes a the owner of a changed bridge's API key. A role or groups that the key was given stay.
+// takeOverKey makes the actor the owner of a changed bridge's API key. The key keeps any role or groups that it was given.
 func (r *Service) takeOverKey(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.Holder, before, b Bridge) error {
 	key, err := records.ReadApplication(ctx, tx, b.Org, b.Key)
 	if err != nil {

@@ -24,7 +24,7 @@ func (r *Service) ImportApplication(ctx context.Context, a iam.Actor, p records.
 	return r.create(ctx, a, p)
 }
 
-// An Owner is what an export needs to know of a member beyond the membership.
+// An Owner has the facts about a member that an export needs in addition to the membership.
 type Owner struct {
 	ShutOut bool   // disabled or locked, also for the whole server, so that their API keys do not work
 	Email   string // confirmed or not

@@ -14,7 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// describeOwners gives API keys the state of their owners, and the names of those that a may know.
+// describeOwners adds the state of its owner to each API key, and the owner's name if the actor may see it.
 func (r *Service) describeOwners(ctx context.Context, a iam.Actor, org auth.OrgID, all []records.Application) error {
 	for i := range all {
 		lapse, account, err := r.access.KeyLapse(ctx, all[i].Principal())
@@ -46,7 +46,7 @@ func (r *Service) describeOwners(ctx context.Context, a iam.Actor, org auth.OrgI
 	})
 }
 
-// ownerName returns the name of the member or the API key that owns key, if a may know it.
+// ownerName returns the name of the member or the API key that owns key, if the actor may see it.
 func ownerName(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.Holder, key records.Application) (string, error) {
 	owner := key.Maker
 	switch {
@@ -66,9 +66,9 @@ func ownerName(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.Holder, ke
 	return "", nil
 }
 
-// keepLimits adjusts the new rights of an API key that changes its owner. The former owner knows its token, and
-// their rights may have been all that limited it. So it keeps the groups that it could reach unless others are named,
-// and the permissions that it could use unless others, or another role, are named. The caller is told of any gain.
+// keepLimits adjusts the new rights of an API key that changes its owner. The former owner knows the token, and that owner's rights
+// may have been the key's only limit. So the key keeps the groups that it could reach, unless other groups are named. It keeps the
+// permissions that it could use, unless other permissions or another role are named. The caller is told if the key gains any rights.
 func (r *Service) keepLimits(ctx context.Context, tx *store.Tx, old records.Application, to *records.Application) error {
 	if old.Maker.Kind == auth.System || old.Maker.Kind == to.Maker.Kind && old.Maker.ID == to.Maker.ID {
 		return nil
@@ -82,7 +82,7 @@ func (r *Service) keepLimits(ctx context.Context, tx *store.Tx, old records.Appl
 		return err
 	}
 	had := records.Widest(before.Rights)
-	if had.Set == 0 { // its owner bounds nothing that could be kept, so its own limits are all there is
+	if had.Set == 0 { // the owner leaves no limit to keep, so only the key's own limits apply
 		had, err = old.Own(ctx, tx)
 		if err != nil {
 			return err

@@ -21,14 +21,14 @@ import (
 // maxIntermediates is how many certificates may stand between a client's and its authority.
 const maxIntermediates = 3
 
-// A Signer is the organisation's authority that a client certificate comes from.
+// A Signer is the organisation's authority that has issued a client certificate.
 type Signer struct {
 	ClientAuthority
 	Intermediates []*x509.Certificate // the certificate's issuer first
 }
 
-// SignerOf returns the authority of a certificate, or nil if no organisation trusts one
-// for it. sent are the client's other certificates.
+// SignerOf returns the authority of a certificate, or nil if no organisation trusts an authority for it. The
+// parameter sent has the other certificates that the client has sent.
 func SignerOf(ctx context.Context, r *Service, cert *x509.Certificate, sent []*x509.Certificate) (*Signer, error) {
 	by, err := r.findSigner(ctx, cert, sent)
 	if err != nil && errs.CodeOf(err) != errs.Unauthenticated {
@@ -64,7 +64,7 @@ func (r *Service) findSigner(ctx context.Context, cert *x509.Certificate, sent [
 // chooseSigner returns the first of some authorities with one key that accepts a certificate.
 func (r *Service) chooseSigner(all []ClientAuthority, cert *x509.Certificate, between []*x509.Certificate) (*Signer, error) {
 	_, err := ca.PrincipalOf(cert)
-	namedByUs := err == nil // it says its organisation itself, so it gets no other name
+	namedByUs := err == nil // the certificate names its own organisation, so it gets no other name
 	refused := auth.ErrUnknownAuthority
 	for _, x := range all {
 		watson := x.Identity == ca.IdentityWatson
@@ -125,7 +125,7 @@ func (x *ClientAuthority) NewDevice(name string, orgTypes []string) (auth.Princi
 	return auth.Principal{Org: x.Org, Kind: auth.Device, ID: typ + ":" + id}, nil
 }
 
-// notRegistered is ErrNobody with the reason, which only the organisation gets to see.
+// notRegistered is ErrNobody with a reason that only the organisation may see.
 func notRegistered(reason string) error {
 	return errs.Wrap(errs.Unauthenticated, refusals.ErrNobody, "the certificate's device cannot be registered: "+reason)
 }

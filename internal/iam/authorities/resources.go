@@ -29,7 +29,7 @@ var Resources = []resource.Resource{{
 	DeviceRows: []resource.DeviceRows{{Table: "client_authority", Note: "the subject is the authority's"}},
 	Export:     []resource.Part{{Name: "authorities", Path: "/authorities"}},
 	Import: []resource.Step{
-		// It must not let anybody in yet, because an export lacks what it has revoked.
+		// It must not admit anybody yet, because an export does not include its revocations.
 		{Part: "authorities", Phase: resource.Trust, Name: "{name}", Creates: true,
 			Apply: resource.Send(http.MethodPost, "/authorities",
 				resource.Fields("certificate", "identity", "most", "name", "register_users", "types", "unchecked"))},

@@ -21,7 +21,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A Service is the brands of all organisations. It is safe for concurrent use.
+// A Service manages the brands of all organisations. It is safe for concurrent use.
 type Service struct {
 	DB     store.DB
 	Access access.Checker

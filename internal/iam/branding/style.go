@@ -15,7 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/textfile"
 )
 
-// MaxLogo is the size of a logo's file, in bytes.
+// MaxLogo is the maximum size of a logo file, in bytes.
 const MaxLogo = 128 << 10
 
 // The backgrounds that are hardest to read on, as in the console's style sheet.

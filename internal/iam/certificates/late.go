@@ -10,13 +10,13 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A Lateness is devices of one type that should have renewed their certificate.
+// A Lateness describes the devices of one type that should have renewed their certificate.
 type Lateness struct {
 	Org     auth.OrgID
 	Type    string
 	Devices int
 	First   string    // the id of one of them
-	Ends    time.Time // when the time of the first runs out
+	Ends    time.Time // the deadline of the first device
 }
 
 // ScanRow reads the value from a database row.
@@ -32,7 +32,7 @@ const (
 		LEFT JOIN recovery_policy p ON p.org = c.org
 		LEFT JOIN certificate_recovery r ON r.org = c.org AND r.type = c.type AND r.device = c.device
 		WHERE c.late_at > $1 AND c.late_at <= $2 AND c.not_after > $3 AND d.disabled = FALSE AND ` + newest
-	// daysToRecover is for how many days after its end c can be renewed. $4 is the default.
+	// daysToRecover computes for how many days after its expiry c can still be renewed. $4 is the default.
 	daysToRecover = `CASE WHEN p.times >= 0 AND p.times <= COALESCE(r.times, 0) THEN 0 ELSE COALESCE(p.days, $4) END`
 	byType        = ` GROUP BY c.org, c.type ORDER BY c.org, c.type`
 )
@@ -76,8 +76,8 @@ func (r *Service) NearLockout(ctx context.Context, since, now time.Time) ([]Late
 	return all, nil
 }
 
-// StillLate reports whether a device of a type has still not renewed that was late at some time from first to last.
-// It counts if its certificate was valid then or, with recoverable, could be renewed. So expiring does not end its lateness.
+// StillLate reports whether a device of a type that was late at some time between first and last has still not renewed. A device counts
+// if its certificate was valid then or, with recoverable, could still be renewed. So a device stays late after its certificate expires.
 func (r *Service) StillLate(ctx context.Context, org auth.OrgID, typ string, first, last time.Time, recoverable bool) (bool, error) {
 	var day time.Duration
 	which := ` AND (r.times IS NULL OR ` + daysToRecover + ` = 0)` // as in Late

@@ -15,7 +15,7 @@ import (
 
 // An Outside is a client certificate that KeepMQ did not issue.
 //
-// Its serial number and key identify it, so no CA is needed. A fingerprint would not do for a revocation:
+// Its serial number and key identify it, so no CA is needed. A fingerprint is not enough for a revocation:
 // anybody can turn an ECDSA signature into a second valid one, which changes the fingerprint.
 type Outside struct {
 	Shown

@@ -14,7 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// maxNamedHolders is how many holders a revocation has checked again by name. With more, it is the organisation.
+// maxNamedHolders is how many holders are checked again by name after a revocation. With more, the whole organisation is checked.
 const maxNamedHolders = 50
 
 // outsideScope selects the recorded certificates that v covers, as c.
@@ -42,7 +42,7 @@ const insertRevocation = `INSERT INTO outside_revocation (org, serial, key_hash,
 const unrevoked = ` AND NOT EXISTS (SELECT 1 FROM outside_revocation r
 	WHERE r.org = c.org AND r.serial = c.serial AND r.key_hash IN (c.key_hash, '` + AnyKey + `'))`
 
-// countOutside returns what v would revoke of the certificates that KeepMQ did not issue.
+// countOutside counts the certificates that v would revoke among those that KeepMQ did not issue.
 func countOutside(ctx context.Context, tx *store.Tx, v Revocation) (Hit, error) {
 	var hit Hit
 	from, args := v.outsideScope()
@@ -71,7 +71,7 @@ func countOutside(ctx context.Context, tx *store.Tx, v Revocation) (Hit, error) 
 	return hit, nil
 }
 
-// revokeOutside revokes what countOutside counts. It returns whose connections may have to end.
+// revokeOutside revokes the certificates that countOutside counts. It returns the principals whose connections may have to end.
 func revokeOutside(ctx context.Context, tx *store.Tx, v Revocation, now time.Time) ([]auth.Principal, error) {
 	holders, err := outsideHolders(ctx, tx, v)
 	if err != nil {

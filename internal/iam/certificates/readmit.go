@@ -13,10 +13,9 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Readmit accepts a verified certificate that p got after a backup which has been
-// restored. It does so once per device, and only while the device's newest known
-// certificate is from before the backup and neither is revoked. Otherwise it does nothing,
-// and the usual checks decide. adopt enters the certificate in the authority's ledger.
+// Readmit accepts a verified certificate that was issued to p after the time of a restored backup. It does so once per device,
+// and only if the device's newest known certificate is from before the backup and neither certificate is revoked. Otherwise it
+// does nothing, and the usual checks decide. The function adopt enters the certificate in the authority's ledger.
 func (r *Service) Readmit(ctx context.Context, p auth.Principal, c *x509.Certificate, backup time.Time,
 	adopt func(context.Context, auth.Principal, *x509.Certificate) error) error {
 	ctx = iam.ForOrg(ctx, p.Org)

@@ -25,7 +25,7 @@ const maxRegisteredPerDevice = 10
 
 var errNotRegistered = errs.E(errs.NotFound, "no certificate with this fingerprint is registered; keepmq cert registered lists them")
 
-// A Registration asks that a certificate let a device in, whoever signed it and whatever names it has.
+// A Registration asks to admit a device by a certificate, whoever signed the certificate and whatever names it has.
 type Registration struct {
 	Device      records.DeviceName
 	Fingerprint string
@@ -54,7 +54,7 @@ func readRegistered(ctx context.Context, tx *store.Tx, org auth.OrgID, fingerpri
 	return iam.One[Registered](tx.QueryRowContext(ctx, q, org, fingerprint), errNotRegistered)
 }
 
-// parse checks the request, and returns what is to be stored.
+// parse checks the request, and returns the record to store.
 func (n Registration) parse(now time.Time) (x Registered, err error) {
 	x.Device = n.Device
 	if err := auth.CheckName("type", n.Device.Type); err != nil {
@@ -137,8 +137,8 @@ func isUnregistered(ctx context.Context, tx *store.Tx, org auth.OrgID, x Registe
 
 // Register registers all the certificates or none, and returns how many were not registered before.
 //
-// A certificate is public, so anybody could claim that of another group's device. That is why the right to
-// single devices is not enough.
+// A certificate is public, so anybody could claim the certificate of another group's device. That is why a
+// permission for only some devices is not enough.
 func (r *Service) Register(ctx context.Context, a iam.Actor, org auth.OrgID, all []Registration) (added int, err error) {
 	ctx, parsed, err := r.parseRegistrations(ctx, a, org, all)
 	if err != nil {

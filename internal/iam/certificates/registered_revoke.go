@@ -12,9 +12,9 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A registered certificate that was used is also recorded as an Outside, and revoked as one. Of the others only
-// the fingerprint may be known. So each is revoked by that too: as a revocation without a serial number, with the
-// fingerprint in place of the key.
+// A registered certificate that was used is also recorded as an Outside, and is revoked as one. For an unused
+// certificate, only the fingerprint may be known. So every registered certificate is also revoked by its
+// fingerprint: the revocation has no serial number, and has the fingerprint in place of the key.
 
 // recordOfRegistered selects the record of the registered certificate g.
 const recordOfRegistered = `SELECT 1 FROM outside_certificate c WHERE c.org = g.org AND c.serial = g.serial AND c.key_hash = g.key_hash
@@ -39,7 +39,7 @@ func (v Revocation) registeredScope() (from string, args []any) {
 	return ` FROM registered_certificate g WHERE ` + strings.Join(q.Where, " AND "), q.Args
 }
 
-// countUnused returns what v would revoke of the registered certificates that have no record.
+// countUnused counts the certificates that v would revoke among the registered ones that have no record.
 func countUnused(ctx context.Context, tx *store.Tx, v Revocation) (Hit, error) {
 	var hit Hit
 	from, args := v.registeredScope()

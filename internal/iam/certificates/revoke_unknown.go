@@ -21,7 +21,7 @@ func (v Revocation) exactKey() string {
 	return v.Key
 }
 
-// checkEffective refuses the revocation of one certificate if that might go on connecting.
+// checkEffective refuses to revoke a single certificate if its client might still be able to connect with it.
 func (r *Service) checkEffective(ctx context.Context, v Revocation, p revocationPlan) error {
 	switch {
 	case v.Fingerprint != "":
@@ -50,8 +50,8 @@ func (r *Service) checkEffective(ctx context.Context, v Revocation, p revocation
 		"If it was never used there, or a restore has forgotten it, run keepmq cert revoke with --file, or with --serial and --unknown", v.Org)
 }
 
-// checkFingerprint refuses a fingerprint that is not registered, if clients have other certificates than registered ones.
-// Their fingerprints are not stored, and would not identify them: see Outside.
+// checkFingerprint refuses a fingerprint that is not registered, if clients also use certificates that are not
+// registered. The fingerprints of those certificates are not stored, and would not identify them: see Outside.
 func (r *Service) checkFingerprint(ctx context.Context, v Revocation) error {
 	const q = `SELECT EXISTS (SELECT 1 FROM registered_certificate WHERE org = $1 AND fingerprint = $2),
 		EXISTS (SELECT 1 FROM device_certificate WHERE org = $1)

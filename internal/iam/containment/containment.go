@@ -1,4 +1,4 @@
-// Package containment is how a service lets an incident stop what a stolen credential has set up.
+// Package containment defines how, during an incident, a service stops the things that a stolen credential has set up.
 package containment
 
 import (
@@ -9,21 +9,21 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A Way says how containment stops one kind of thing that outlasts the credential which set it
-// up. A resource.Opening names the kind. A plan leaves a kind without a Way to a person.
+// A Way says how containment stops one kind of thing that keeps working after its creator's credential has
+// ended. A resource.Opening names the kind. If a kind has no Way, a plan leaves it to a person.
 type Way struct {
-	// Open reports whether the thing is at work. It returns sql.ErrNoRows for one that is gone.
+	// Open reports whether the thing is active. It returns sql.ErrNoRows if it no longer exists.
 	Open func(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (bool, error)
-	// SetDisabled stops it so that this can be undone, and Cancel for good. A Way has at most
-	// one of them, which writes exactly one audit record as a.
+	// SetDisabled stops the thing reversibly, and Cancel stops it permanently. A Way has at most one of the two, and
+	// that function writes exactly one audit record in the name of the actor.
 	SetDisabled func(ctx context.Context, a iam.Actor, org auth.OrgID, id string, disabled bool) error
 	Cancel      func(ctx context.Context, a iam.Actor, org auth.OrgID, id string) error
-	// Loss says what disabling it loses for good, if anything.
+	// Loss describes anything that is permanently lost when the thing is disabled.
 	Loss string
-	// Review says that what it has done so far stays, so a person must look at it too.
+	// Review says that the thing's past effects remain, so a person must review it too.
 	Review bool
-	// Users is SQL that selects, as KIND:ID, what works through the thing $2 of the organisation $1.
-	// Those are stopped as if the credential had set them up.
+	// Users is SQL that selects, as KIND:ID, everything that works through the thing $2 of the organisation $1.
+	// These are stopped as if the credential had set them up.
 	Users string
 }
 
@@ -37,5 +37,5 @@ func Query(q string) func(context.Context, *store.Tx, auth.OrgID, string) (bool,
 // Ways has the Way of each kind.
 type Ways map[string]Way
 
-// Reason is told to whoever is stopped, so it does not give away the incident's title.
+// Reason is shown to whoever is stopped, so it does not reveal the incident's title.
 const Reason = "suspended during an incident"

@@ -14,7 +14,7 @@ import (
 // A CachedIssuer is an issuer made ready for checking tokens. It is immutable.
 type CachedIssuer struct {
 	Issuer
-	// Revision names this version of this issuer, and never anything else.
+	// Revision uniquely identifies this version of this issuer.
 	Revision    string
 	ParsedRules []auth.Rule
 

@@ -58,8 +58,8 @@ func (f *refreshes) entry(uid string) *refresh {
 	return f.of[uid]
 }
 
-// begin reports whether the caller is to fetch, and then to call end. If a fetch is in
-// progress, it returns a channel that is closed when that ends. due is called with mu held.
+// begin reports whether the caller must fetch the keys and then call end. If a fetch is already in progress, it
+// returns a channel that is closed when that fetch ends. The function due is called with mu held.
 func (f *refreshes) begin(uid string, due func(*refresh) bool) (begun bool, running <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -112,7 +112,7 @@ func (r *Service) KeyStatus(i Issuer) KeyStatus {
 	return KeyStatus{}
 }
 
-// elapsed reports whether d has passed since then. A clock that was set back counts as that.
+// elapsed reports whether d has passed since then. It also returns true if the clock was set back.
 func elapsed(then, now time.Time, d time.Duration) bool {
 	return now.Sub(then) >= d || now.Before(then)
 }

@@ -80,7 +80,7 @@ func (r *Service) importRow(holder auth.Principal, m Moved) (row secretRow, err 
 	return row, err
 }
 
-// store reports whether the holder has got the row's tokens. They end no later than the one that they replace.
+// store reports whether it has stored the row's tokens for the holder. They expire no later than the token that they replace.
 func (s secretRow) store(ctx context.Context, tx *store.Tx, holder auth.Principal) (bool, error) {
 	table, where, args := records.TokenRow(holder)
 	ends, err := store.Column[int64](ctx, tx, `SELECT token_until FROM `+table+` WHERE `+where+` AND token_version = 1`, args...)
@@ -91,7 +91,7 @@ func (s secretRow) store(ctx context.Context, tx *store.Tx, holder auth.Principa
 		s.until = min(cmp.Or(s.until, end), end)
 		s.oldUntil = min(s.oldUntil, end)
 	}
-	// Version 2 is for the previous token, so that nothing which was let in with version 1 remains.
+	// Version 2 is for the previous token, so that no client that was admitted with version 1 remains.
 	set := `token_version = 3, token_hash = $4, scram = $5, token_at = $6, token_until = $7, old_hash = $8, old_scram = $9, old_until = $10`
 	args = append(args, s.hash, iam.OrNull(s.scram), s.made, s.until, iam.OrNull(s.oldHash), iam.OrNull(s.oldScram), s.oldUntil)
 	if holder.Kind == auth.User {
@@ -102,8 +102,8 @@ func (s secretRow) store(ctx context.Context, tx *store.Tx, holder auth.Principa
 	return err == nil, err
 }
 
-// ImportExpiry lets a token end no later than the one on another server did, which may be in the past.
-// It also takes over when that was made, because a rotation gives the next token the same lifetime.
+// ImportExpiry makes a token expire no later than the token on another server, which may be in the past. It also
+// copies that token's creation time, because a rotation gives the next token the same lifetime.
 func (r *Service) ImportExpiry(ctx context.Context, a iam.Actor, org auth.OrgID, who string, made, end time.Time) error {
 	ctx, err := r.permitMove(ctx, a, org)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A Moved is the tokens of a device, a gateway, an API key or an MQTT user on their way to another server.
-// It must only leave a server encrypted. Times are as they are stored: in microseconds, and 0 for never.
+// A Moved holds the tokens of a device, a gateway, an API key or an MQTT user that move to another server. It
+// must be encrypted before it leaves a server. Times are as they are stored: in microseconds, and 0 for never.
 type Moved struct {
 	Holder   string           `json:"holder"`             // as records.ParseWho reads it
 	Token    *tokens.Portable `json:"token,omitempty"`    // nil: it cannot move
@@ -51,7 +51,7 @@ var secretSources = []credentialSource{
 	{auth.User, `SELECT name, '', '', imported, ` + secretColumns + ` FROM mqtt_user WHERE org = $1 AND name > $2 AND $3 = '' ORDER BY name LIMIT $4`},
 }
 
-// permitMove checks that a administers the server, and may change the whole organisation.
+// permitMove checks that the actor administers the server, and may change the whole organisation.
 func (r *Service) permitMove(ctx context.Context, a iam.Actor, org auth.OrgID) (context.Context, error) {
 	if err := a.MayAdminister(); err != nil {
 		return ctx, err

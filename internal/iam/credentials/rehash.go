@@ -13,8 +13,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// rehashes holds new hashes for tokens of which tokens.NeedsRehash is true. They are stored with
-// the uses of tokens, so that a connect writes nothing. One that a crash loses is made again.
+// rehashes holds new hashes for the tokens for which tokens.NeedsRehash is true. They are stored together with
+// the records of token use, so that a connect writes nothing. A hash that is lost in a crash is computed again.
 type rehashes struct {
 	mu    sync.Mutex        // guards byOld
 	byOld map[string]rehash // by the stored hash, which has a random salt
@@ -67,7 +67,7 @@ func (r *Service) storeRehashes(ctx context.Context) error {
 	return nil
 }
 
-// store replaces the hash only where it still is, so a token that was revoked meanwhile stays so.
+// store replaces the hash only if the old one is still stored, so a token that was revoked meanwhile stays revoked.
 func (x rehash) store(ctx context.Context, tx *store.Tx) error {
 	table, where, args := records.TokenRow(x.holder)
 	q := `UPDATE ` + table + ` SET token_hash = CASE WHEN token_hash = $4 THEN $5 ELSE token_hash END,

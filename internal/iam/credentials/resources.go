@@ -44,7 +44,7 @@ var Resources = []resource.Resource{{
 	Tables:  resource.Tables{Org: "issuer"},
 	Export:  []resource.Part{{Name: "issuers", Path: "/issuers"}},
 	Import: []resource.Step{
-		// It must not let anybody in yet, because an export lacks what it has revoked.
+		// It must not admit anybody yet, because an export does not include its revocations.
 		{Part: "issuers", Phase: resource.Trust, Name: "{name}", Creates: true,
 			Apply: resource.Send(http.MethodPost, "/issuers", issuerRequest)},
 	},
@@ -53,7 +53,7 @@ var Resources = []resource.Resource{{
 	},
 }}
 
-// importExpiry lets a secret end when the old one would have, or has.
+// importExpiry gives a secret the expiry of the old one, even if that is in the past.
 func importExpiry(ctx context.Context, im resource.Importer, credential resource.Object) error {
 	if credential.Text("kind") == "application" {
 		credential = credential.With("holder", im.Target().KeyID(credential.Text("holder")))

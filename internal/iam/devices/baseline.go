@@ -11,21 +11,21 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A Baseline is the rights with which a job or a broadcast began. Those walk the devices that their maker reaches at each
-// step, so without it the loss of a group would look like the end of the fleet. It is stored as JSON.
-// The zero value, which work from earlier releases has, never reports a loss.
+// A Baseline records the rights with which a job or a broadcast began. At each step, these walk the devices that
+// their maker reaches at that moment, so without a Baseline the loss of a group would look like the end of the
+// fleet. It is stored as JSON. Work from earlier releases has the zero value, which never reports a loss.
 type Baseline struct {
 	// All says that the work is on all devices, which its maker reached.
 	All bool `json:"all,omitempty"`
-	// Groups has the groups that the work depends on, each with its time of creation, which tells it from a later one of its name.
+	// Groups has the groups that the work depends on. Each has its creation time, to distinguish it from a later group of the same name.
 	Groups map[string]int64 `json:"groups,omitempty"`
-	// Where is the condition of the chosen group, by its id. Another one could take in devices that nobody has counted.
+	// Where is the condition of the chosen group, by the group's id. A changed condition could include devices that nobody has counted.
 	Where map[string]string `json:"where,omitempty"`
 	// Devices is how many a limited maker has chosen. It is 0 for other makers, and if it is not known.
 	Devices int64 `json:"devices,omitempty"`
 }
 
-// Baseline returns that of work on count devices of a group or, with "", of all that x reaches.
+// Baseline returns the Baseline for work on count devices of a group. If group is "", the work is on all devices that x reaches.
 func (x Reach) Baseline(ctx context.Context, from store.Viewer, group string, count int64) (Baseline, error) {
 	b := Baseline{All: !x.limited && group == "", Groups: map[string]int64{}}
 	if x.limited {

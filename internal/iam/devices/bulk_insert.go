@@ -12,15 +12,15 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// An insertBatch creates devices in one transaction. It looks up for all at once what Insert looks up for each.
+// An insertBatch creates devices in one transaction. It does the lookups of Insert once for all devices.
 type insertBatch struct {
 	*Service
 	tx       *store.Tx
 	existing map[records.DeviceName]bool
-	// usual says that none of the names is that of a deleted device or another client, or could be taken for one.
+	// usual says that no name belongs to a deleted device or another client, or could be mistaken for such a name.
 	usual    bool
 	classes  map[string]string // by type
-	gateways map[string]bool   // that have been checked, and are told of the change already
+	gateways map[string]bool   // those that are already checked and notified of the change
 }
 
 func (r *Service) newInsertBatch(ctx context.Context, tx *store.Tx, org auth.OrgID, wanted []MadeDevice) (*insertBatch, error) {

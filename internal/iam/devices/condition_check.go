@@ -22,7 +22,7 @@ import (
 
 // This file finds the misspelt names in a condition. With one, type != "gatway" chooses every device.
 
-// How many devices the search for a key looks at. In a transaction that writes, revocations wait for it.
+// The limits on how many devices the search for a key reads. In a write transaction, the search delays revocations.
 const (
 	anyNumber       = math.MaxInt32
 	searchedInWrite = 20_000
@@ -62,8 +62,8 @@ func (r *Service) WarnOfCondition(ctx context.Context, a iam.Actor, org auth.Org
 	}
 }
 
-// CheckGrantsAccess is records.CheckGrantsAccess, and also refuses a group that a misspelt name makes wider.
-// A group that accounts hold already is not refused, or they could not even be disabled; nor is one that is being imported.
+// CheckGrantsAccess is records.CheckGrantsAccess, and also refuses a group that a misspelt name makes wider. It accepts a group
+// that accounts already hold, because they could otherwise not even be disabled. It also accepts a group that is being imported.
 func CheckGrantsAccess(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) error {
 	if err := records.CheckGrantsAccess(ctx, tx, org, id); err != nil {
 		return err

@@ -19,7 +19,7 @@ import (
 // This file keeps the credentials of a device within the rights of whoever issues them.
 // records/gateway_credentials.go states the invariant for gateways.
 
-// replaceCredentials is the remedy for a gateway that limited credentials restrict.
+// replaceCredentials is the advice for a gateway that is restricted by limited credentials.
 const replaceCredentials = "an account without limits must rotate the gateway's token, " +
 	"retire the previous one, and revoke certificates that the limited one enrolled"
 
@@ -47,8 +47,8 @@ func Issue(ctx context.Context, r *Service, a iam.Actor, org auth.OrgID, name re
 	})
 }
 
-// takeBack follows a rotation by an account without limits. It withdraws the enrolment tokens
-// of limited accounts, and warns if a gateway has other credentials from those.
+// takeBack runs after a rotation by an account without limits. It withdraws the enrolment tokens that limited
+// accounts have issued, and warns if a gateway has other credentials from such accounts.
 func (r *Service) takeBack(ctx context.Context, tx *store.Tx, d records.Device, e *iam.Effect) error {
 	err := withdrawLimitedEnrolments(ctx, tx, d.Org, d.Name())
 	if err != nil || d.Class != records.ClassGateway {
@@ -65,7 +65,7 @@ func (r *Service) takeBack(ctx context.Context, tx *store.Tx, d records.Device, 
 	return err
 }
 
-// checkMayIssue refuses a limited account a credential that could register devices, or use the topics of others.
+// checkMayIssue stops a limited account from issuing a credential that could register devices, or use the topics of other devices.
 func (x Reach) checkMayIssue(ctx context.Context, tx *store.Tx, d records.Device) error {
 	if !x.limited {
 		return nil
@@ -125,7 +125,7 @@ func (r *Service) limitCredential(ctx context.Context, tx *store.Tx, by Reach, d
 	if d.Class != records.ClassGateway {
 		return nil
 	}
-	if err := r.pruneCredentials(ctx, tx, d.Name(), e); err != nil { // ended ones take no room
+	if err := r.pruneCredentials(ctx, tx, d.Name(), e); err != nil { // expired credentials do not count
 		return err
 	}
 	c := records.LimitedCredential{ID: enrolment, Groups: by.groups}

@@ -11,7 +11,7 @@ import (
 // A Dependent stores something that must change together with devices and groups. It is called inside
 // the transaction, before the change is made. An error undoes the change.
 type Dependent interface {
-	// ChangingGroup says that devices join a group and leave it. All leave before the group or they themselves are deleted.
+	// ChangingGroup reports that devices join or leave a group. Devices leave a group before the group, or the device itself, is deleted.
 	ChangingGroup(ctx context.Context, tx *store.Tx, org auth.OrgID, group string, in, out []records.DeviceName) error
 	DeletingDevice(ctx context.Context, tx *store.Tx, org auth.OrgID, d records.DeviceName) error
 }

@@ -62,10 +62,10 @@ func (r *Service) BeginErasure(ctx context.Context, a iam.Actor, org auth.OrgID,
 	return t, err
 }
 
-// RepeatErasures marks the tombstones as pending again whose messages and readings may have been removed after a
-// time. The stores of those may have lost that.
+// RepeatErasures marks tombstones as pending again if their messages and readings may have been removed after
+// the given time. The stores of messages and readings may have lost those removals.
 func RepeatErasures(ctx context.Context, tx *store.Tx, org auth.OrgID, since time.Time) error {
-	const longestErasure = 24 * time.Hour // a tombstone tells only when it began
+	const longestErasure = 24 * time.Hour // a tombstone records only when the erasure began
 	const q = `UPDATE device_tombstone SET pending = pending + 1 WHERE org = $1 AND (erased_at >= $2 OR reused_at >= $2)`
 	return store.Exec(ctx, tx, q, org, since.Add(-longestErasure).UnixMilli())
 }

@@ -72,7 +72,7 @@ func (r *Service) SetEventSchema(ctx context.Context, a iam.Actor, org auth.OrgI
 	})
 }
 
-// mayHaveSchema refuses a schema that would check nothing, or that is one too many.
+// mayHaveSchema refuses a schema that would check nothing, or that would exceed the limit on schemas.
 func mayHaveSchema(ctx context.Context, tx *store.Tx, org auth.OrgID, id string, events []string) error {
 	topics, err := records.ReadTopics(ctx, tx, org)
 	if err != nil {

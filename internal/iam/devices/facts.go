@@ -15,8 +15,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Facts are what conditions and groups say about one device. They are for testing a few devices
-// against many selectors, where a Matcher tests many devices against one. They are not safe for concurrent use.
+// Facts hold the data about one device that conditions and groups use. They are for testing a few devices
+// against many selectors, while a Matcher tests many devices against one. They are not safe for concurrent use.
 type Facts struct {
 	selector.Device
 	Groups []string // with those of gateways
@@ -72,7 +72,7 @@ func ReadFacts(ctx context.Context, from store.Viewer, org auth.OrgID, sources .
 	return all, nil
 }
 
-// ReachOf returns with which devices the recipient of alerts may do p.
+// ReachOf returns the devices for which a recipient of alerts has permission p.
 func ReachOf(to access.AlertRecipient, p rbac.Permission) Reach {
 	x := WholeOrg(to.Org.ID)
 	x.limited, x.groups = to.Rights.Reach(p)

@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// checkMayDelete makes the refusals of detachAll before a deletion revokes certificates, which cannot be undone.
+// checkMayDelete runs the checks of detachAll early, before a deletion revokes certificates, which cannot be undone.
 func (r *Service) checkMayDelete(ctx context.Context, a iam.Actor, org auth.OrgID, name records.DeviceName) error {
 	ctx, reach, err := r.Reach(ctx, a, org, rbac.DeviceWrite, rbac.Device(name))
 	if err != nil || !reach.limited {

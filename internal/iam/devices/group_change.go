@@ -18,7 +18,7 @@ import (
 // MaxExamples is how many names a preview has.
 const MaxExamples = 10
 
-// changedAtOnce is how many devices the transaction that changes a condition looks at, and how many more it removes.
+// changedAtOnce is how many devices the transaction that changes a condition examines, and how many more it removes.
 const changedAtOnce = 10_000
 
 // A Sample counts devices, and names the first of them.
@@ -144,8 +144,8 @@ func (r *Service) findMoves(ctx context.Context, g records.Group, wanted selecto
 	return nil
 }
 
-// SetGroupCondition gives a group another condition. Whoever is limited to the group loses the devices that leave it
-// with that commit. In a large fleet the group is then filling, and Run adds those that join.
+// SetGroupCondition gives a group another condition. With that commit, accounts that are limited to the group lose the
+// devices that leave it. In a large fleet the group then has the state filling, and Run adds the devices that join.
 func (r *Service) SetGroupCondition(ctx context.Context, a iam.Actor, org auth.OrgID, id, where string) error {
 	ctx, _, err := r.access.Permit(ctx, a, org, rbac.GroupWrite, rbac.WholeOrg)
 	if err != nil {
@@ -172,7 +172,7 @@ func (r *Service) SetGroupCondition(ctx context.Context, a iam.Actor, org auth.O
 	}
 	r.WarnOfCondition(ctx, a, org, where)
 	return r.changeGroup(ctx, a, org, id, "group.condition", func(tx *store.Tx, e *iam.Effect) error {
-		e.Affected = nil // move tells those whom it concerns
+		e.Affected = nil // move notifies the affected clients
 		e.Detail = map[string]any{"where": where, "before": before.Where, "left": p.Leaving.Count}
 		g, err := records.ReadGroup(ctx, tx, org, id)
 		if err != nil {
@@ -223,7 +223,7 @@ func (r *Service) checkNewCondition(ctx context.Context, tx *store.Tx, g records
 	return checkNotWidened(ctx, tx, g)
 }
 
-// storeCondition writes g.Where, removes those of some devices that still do not meet it, and begins to fill the group.
+// storeCondition writes g.Where, removes those of the given devices that still do not meet it, and begins to fill the group.
 func (r *Service) storeCondition(ctx context.Context, tx *store.Tx, g records.Group, leaving []records.DeviceName) error {
 	selection, err := WholeOrg(g.Org).Select(ctx, tx, selector.Selector{Where: g.Where})
 	if err != nil {

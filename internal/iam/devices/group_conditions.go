@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A groupMove is what a change of devices means for one group with a condition, or for that of a gateway.
+// A groupMove is the effect of a change of devices on one group with a condition, or on the group of a gateway.
 type groupMove struct {
 	group     string
 	condition selector.Condition

@@ -19,7 +19,7 @@ import (
 // groupBatch is how many devices one transaction looks at to fill or to empty a group.
 const groupBatch = 1000
 
-// Run fills new and changed groups and empties deleted ones, until ctx ends. After a restart it goes on where it was.
+// Run fills new and changed groups and empties deleted ones, until ctx ends. After a restart it resumes where it stopped.
 func (r *Service) Run(ctx context.Context) {
 	background.Run(ctx, r.core.Log, background.Job{
 		Do:      r.advanceGroups,

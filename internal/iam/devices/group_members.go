@@ -25,7 +25,7 @@ func (r *Service) ChangeGroupDevices(ctx context.Context, a iam.Actor, org auth.
 		return err
 	}
 	return r.changeGroup(ctx, a, org, id, "group.devices", func(tx *store.Tx, e *iam.Effect) error {
-		e.Affected = nil // move tells those whom it concerns
+		e.Affected = nil // move notifies the affected clients
 		e.Detail = map[string]any{"added": printed(in), "removed": printed(out)}
 		g, err := records.ReadGroup(ctx, tx, org, id)
 		if err != nil {
@@ -89,8 +89,8 @@ func checkRoomForGroup(ctx context.Context, tx *store.Tx, org auth.OrgID, names 
 	return nil
 }
 
-// move is the only place where a group gains or loses members. The devices of in must be none yet, and those of out must be.
-// It keeps the ledger, the dependents and the rights of connected clients in step. The caller audits the cause.
+// move is the only place where a group gains or loses members. The devices that join must not be members yet, and those that leave
+// must be members. It keeps the ledger, the dependents and the rights of connected clients in step. The caller audits the cause.
 func (r *Service) move(ctx context.Context, tx *store.Tx, org auth.OrgID, group string, in, out []records.DeviceName) error {
 	if len(in)+len(out) == 0 {
 		return nil

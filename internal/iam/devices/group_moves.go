@@ -61,7 +61,7 @@ func (r *Service) regroupChecked(ctx context.Context, tx *store.Tx, by Reach, ol
 		return nil
 	}
 	auditMoves(moves, e)
-	if e.Action == "device.disable" || e.Action == "device.enable" { // a mere list must not keep anybody from shutting a device out
+	if e.Action == "device.disable" || e.Action == "device.enable" { // a group that is only a list must not prevent disabling a device
 		moves, err = r.inUse(ctx, tx, e.Org, moves)
 		if err != nil {
 			return err
@@ -74,8 +74,8 @@ func (r *Service) regroupChecked(ctx context.Context, tx *store.Tx, by Reach, ol
 	return warnOfCutOff(ctx, tx, e.Org, names...)
 }
 
-// gatewayMoves returns the moves of devices from the group of one gateway to that of another; "" is no gateway.
-// Every gateway has a group, so only those count that somebody is limited to.
+// gatewayMoves returns the moves of devices from the group of one gateway to the group of another; "" means no
+// gateway. Every gateway has a group, so a group counts only if somebody is limited to it.
 func gatewayMoves(ctx context.Context, tx *store.Tx, org auth.OrgID, from, to string, names ...records.DeviceName) ([]groupMove, error) {
 	if from == to {
 		return nil, nil

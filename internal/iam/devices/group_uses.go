@@ -18,13 +18,13 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A GroupUse is one way in which access or settings depend on a group. No device may join such a group by what it reports.
+// A GroupUse is one way in which access or settings depend on a group. No device may join such a group because of data that it reports.
 type GroupUse struct {
 	// Noun is empty for the use of a resource.Dependent, which is named through its declared reference.
 	Noun string
 	// Query selects the name of each such thing for the group $2 of the organisation $1, or an empty text.
 	Query string
-	// Read is the permission that it takes to learn the names.
+	// Read is the permission needed to see the names.
 	Read rbac.Permission
 }
 
@@ -73,7 +73,7 @@ func (r *Service) inUse(ctx context.Context, tx *store.Tx, org auth.OrgID, moves
 	return used, nil
 }
 
-// usersOf says who and what depends on a group, as in `team "fitters"`. It only counts what the caller may not read.
+// usersOf says who and what depends on a group, as in `team "fitters"`. Items that the caller may not read are only counted.
 func (r *Service) usersOf(ctx context.Context, tx *store.Tx, a iam.Actor, g records.Group, allowed rbac.Set) ([]string, error) {
 	var users resource.Sentences
 	for _, use := range slices.Concat(ownGroupUses, r.groupUses) {

@@ -10,8 +10,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A changeWatch collects the devices of an organisation that are created or changed while it is read outside a transaction.
-// A later transaction then need only look at those again.
+// A changeWatch collects the devices that are created or changed while an organisation's devices are read
+// outside a transaction. A later transaction then needs to read only those again.
 type changeWatch struct {
 	org auth.OrgID
 
@@ -24,7 +24,7 @@ type changeWatch struct {
 func (r *Service) watchChanges(ctx context.Context, org auth.OrgID) (*changeWatch, error) {
 	w := &changeWatch{org: org}
 	r.changeWatches.Store(w, nil)
-	// Updates take turns, so this waits for one that has missed the watch.
+	// Updates are serialised, so this waits for any update that has missed the watch.
 	return w, r.core.DB.Update(ctx, func(*store.Tx) error { return nil })
 }
 

@@ -40,9 +40,9 @@ type HandoverResult struct {
 	Notes    []string // what else it does, and who still sees what
 }
 
-// A HandoverHook ends what the former customer has left running or stored. It runs in the transaction of a hand-over,
-// while the device is still in its old groups. It returns a sentence if the owner should know what it did.
-// In a dry run it must write no audit record, which would end that run.
+// A HandoverHook ends whatever the former customer has left running or stored. It runs in the transaction of a
+// hand-over, while the device is still in its old groups. It returns a sentence if the owner should know what it
+// did. In a dry run it must not write an audit record, because that would end the dry run.
 type HandoverHook func(ctx context.Context, tx *store.Tx, org auth.OrgID, h records.Handover) (note string, err error)
 
 // OnHandover adds a hook. Call it before the Service is used.
@@ -53,8 +53,8 @@ func (r *Service) MayHandOver(ctx context.Context, a iam.Actor, org auth.OrgID) 
 	return r.mayForAll(ctx, a, org, rbac.DeviceWrite, rbac.GroupWrite)
 }
 
-// HandOver gives a device to another customer, and fills result in its transaction. Asking again for the device's latest
-// hand-over only corrects the date. Package handover does what lies outside the registry.
+// HandOver gives a device to another customer, and fills result in its transaction. Repeating the device's
+// latest hand-over only corrects the date. Package handover does the steps outside the registry.
 func (r *Service) HandOver(ctx context.Context, a iam.Actor, org auth.OrgID, n NewHandover, result *HandoverResult) error {
 	if err := r.MayHandOver(ctx, a, org); err != nil {
 		return err
@@ -314,7 +314,7 @@ func (r *Service) patchMetadata(ctx context.Context, tx *store.Tx, d records.Dev
 	return err
 }
 
-// sortOut returns the groups that have given a device away, and those that have it as before. named begins with the one that got it.
+// sortOut returns the groups that have given a device away, and those that still have it. The first of named is the group that received it.
 func sortOut(named []records.Group, before, after []string) (from, stayed []string) {
 	for _, g := range named[1:] {
 		from = append(from, g.ID)

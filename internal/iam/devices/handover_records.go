@@ -18,7 +18,7 @@ import (
 
 // This file lists, imports and deletes the records of hand-overs.
 
-// forgetHandovers deletes those of a TYPE:ID, when its history is erased or is no longer that of a device.
+// forgetHandovers deletes the hand-overs of a TYPE:ID, when its history is erased or no longer belongs to a device.
 func (r *Service) forgetHandovers(ctx context.Context, tx *store.Tx, org auth.OrgID, source string) error {
 	const q = `DELETE FROM device_tombstone WHERE org = $1 AND source = $2 AND deleted_at > $3 AND handed_at > 0`
 	return r.changeTombstone(ctx, tx, org, records.Tombstone{Source: source}, q)
@@ -33,7 +33,7 @@ func (r *Service) forgetGroupInHandovers(ctx context.Context, tx *store.Tx, org 
 	return errs.While("remove group from hand-overs", err)
 }
 
-// Handovers returns a page of the hand-overs of a device or, with the zero name, of all that exist; by device and date.
+// Handovers returns a page of a device's hand-overs, ordered by device and date. With the zero name, it covers all existing devices.
 func (r *Service) Handovers(ctx context.Context, a iam.Actor, org auth.OrgID, device records.DeviceName, page iam.Page) ([]records.Handover, string, error) {
 	const list = "hand-overs"
 	if err := r.mayForAll(ctx, a, org, rbac.DeviceRead, rbac.GroupRead); err != nil {

@@ -27,9 +27,8 @@ type ImportedDevice struct {
 	Updated bool
 }
 
-// ImportDevices creates the devices that do not exist, in their order. Existing devices keep
-// their tokens and gateways. It needs only the permissions for what there is to do, and
-// changes nothing if devices are missing that a may not create.
+// ImportDevices creates the devices that do not exist, in their order. Existing devices keep their tokens and gateways. It needs only
+// the permissions for the changes that are necessary. It changes nothing if the actor may not create one of the missing devices.
 func (r *Service) ImportDevices(ctx context.Context, a iam.Actor, org auth.OrgID, all []NewDevice, o ImportOptions) ([]ImportedDevice, error) {
 	existing, err := r.existing(ctx, a, org, all)
 	if err != nil {

@@ -120,7 +120,7 @@ func (r *Service) affectLimitedGateways(ctx context.Context, tx *store.Tx, names
 	return nil
 }
 
-// warnOfCutOff tells the caller for which of some new or moved devices their gateway cannot act.
+// warnOfCutOff warns the caller about those new or moved devices for which their gateway cannot act.
 func warnOfCutOff(ctx context.Context, tx *store.Tx, org auth.OrgID, names ...records.DeviceName) error {
 	attachments, err := limitedAttachments(ctx, tx, org, names)
 	for _, x := range attachments {

@@ -17,7 +17,7 @@ import (
 
 // Lineages caches the tombstones of one organisation. It is safe for concurrent use.
 type Lineages struct {
-	loading sync.Mutex // held during refresh, so that nobody overtakes it; guards loaded
+	loading sync.Mutex // held during refresh, so that no caller overtakes it; guards loaded
 	loaded  bool
 
 	mu        sync.RWMutex // guards the fields below
@@ -34,7 +34,7 @@ type changes struct {
 	last time.Time
 }
 
-// longestChange is when a transaction counts as ended. One whose commit fails never says so.
+// longestChange is the time after which a transaction counts as ended. A transaction whose commit fails never reports its end.
 const longestChange = 5 * time.Minute
 
 // Of returns the deleted devices that had a TYPE:ID. Do not modify the result.
@@ -44,7 +44,7 @@ func (c *Lineages) Of(source string) records.Lineage {
 	return c.bySource[source]
 }
 
-// Handovers returns those of a TYPE:ID, oldest first. Do not modify the result.
+// Handovers returns the hand-overs of a TYPE:ID, oldest first. Do not modify the result.
 func (c *Lineages) Handovers(source string) []records.Handover {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -236,7 +236,7 @@ func (r *Service) changeTombstone(ctx context.Context, tx *store.Tx, org auth.Or
 	return errs.While("record deleted device", err)
 }
 
-// markLineageStale has the cache read a lineage anew until the outcome of tx is known, so that it is never behind the commit.
+// markLineageStale makes the cache reread a lineage until the outcome of tx is known, so that the cache is never behind the commit.
 func (r *Service) markLineageStale(tx *store.Tx, org auth.OrgID, source string) {
 	c := r.cachedLineages(org)
 	count := func(open int) {
@@ -249,7 +249,7 @@ func (r *Service) markLineageStale(tx *store.Tx, org auth.OrgID, source string) 
 	tx.OnUndo(func() { count(-1) })
 }
 
-// reloadLineages has all of an organisation's tombstones read again.
+// reloadLineages makes the cache read all of an organisation's tombstones again.
 func (r *Service) reloadLineages(org auth.OrgID) {
 	c := r.cachedLineages(org)
 	c.loading.Lock()

@@ -27,8 +27,8 @@ type TypeChange struct {
 	Decoder bool
 }
 
-// MayMap checks that a may set mappings. A mapping moves what is published on any topic into
-// a device's history, where others read it, so that takes the right to receive every topic.
+// MayMap checks that the actor may set mappings. A mapping can copy the messages of any topic into a device's
+// history, where others read them, so the actor needs the permission to receive every topic.
 func (r *Service) MayMap(ctx context.Context, a iam.Actor, org auth.OrgID) error {
 	for _, p := range []rbac.Permission{rbac.TypeWrite, rbac.EventReceive, rbac.CommandReceive} {
 		if err := r.access.May(ctx, a, org, p, rbac.WholeOrg); err != nil {
@@ -38,8 +38,8 @@ func (r *Service) MayMap(ctx context.Context, a iam.Actor, org auth.OrgID) error
 	return nil
 }
 
-// prepareMapping checks that a may give a type the mapping m, which may be nil, and returns
-// it complete. It also returns the refusal that applies if a device's rights would change.
+// prepareMapping checks that the actor may give a type the mapping m, which may be nil, and returns the
+// completed mapping. It also returns the error that applies if a device's rights would change.
 func (r *Service) prepareMapping(ctx context.Context, a iam.Actor, org auth.OrgID, m *mapping.Mapping) (_ *mapping.Mapping, noRules, err error) {
 	if err := r.MayMap(ctx, a, org); err != nil {
 		return nil, nil, err
@@ -136,8 +136,8 @@ func noteMapping(ctx context.Context, tx *store.Tx, e *iam.Effect, before, after
 	return before == nil && after != nil, nil
 }
 
-// checkAmongLasting checks a type's mapping against those that a configuration file is not about to replace.
-// Each of the others is checked in its turn. So two types can swap topics, and no topic is unmapped meanwhile.
+// checkAmongLasting checks a type's mapping against the mappings that a configuration file is not about to replace.
+// Each of the others is checked when it is replaced. So two types can swap topics, and no topic is unmapped meanwhile.
 func checkAmongLasting(ctx context.Context, table *mapping.Table, typ string, mayChangeRules bool) error {
 	lasting := records.TypeMappings{}
 	for _, other := range table.Mapped() {
@@ -186,9 +186,8 @@ func (r *Service) SetMapping(ctx context.Context, a iam.Actor, org auth.OrgID, i
 	return t, nil
 }
 
-// Affected returns whose grants a change of d touches. Besides the device and its gateway,
-// that is an MQTT user or an unregistered client with its name, which a mapping can make its
-// own credential.
+// Affected returns the principals whose grants a change of d affects. These are the device, its gateway, and any
+// MQTT user or unregistered client with the device's name, which a mapping can make the device's own credential.
 func Affected(ctx context.Context, tx *store.Tx, d records.Device) ([]auth.Principal, error) {
 	externals, err := records.Externals(ctx, tx, d.Org, d.ID)
 	if err != nil {

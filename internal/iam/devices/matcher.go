@@ -76,8 +76,8 @@ func (r *Service) Matcher(ctx context.Context, x Reach, s selector.Selector) (Ma
 	return m, nil
 }
 
-// An organisation keeps the results of its last conditions in memory, at about 20 bytes a device. It keeps
-// more of them while they are in steady use, as by alarm rules and dashboards.
+// An organisation keeps the results of its most recently used conditions in memory, at about 20 bytes a device.
+// It keeps more results while they are in steady use, for example by alarm rules and dashboards.
 const (
 	keptConditions = 16
 	maxConditions  = 1000
@@ -85,8 +85,8 @@ const (
 	steadyUse      = 2 * time.Minute
 )
 
-// lastSeenReuse is how many times longer than it took to read the result of a condition with last_seen is used.
-// No change says when that result is outdated, and the pages of a large fleet must not each read it again.
+// lastSeenReuse sets how long the result of a condition with last_seen is reused, as a multiple of the time that reading
+// it took. No event signals when that result is outdated, and it must not be read again for each page of a large fleet.
 const lastSeenReuse = 10
 
 // A conditionCache has the devices that meet the conditions which were used last. It is a Watcher.
@@ -119,7 +119,7 @@ func (c *conditionCache) of(source selectedDevices) *nameset.Cache {
 	return wanted.devices
 }
 
-// expire gives a result an end, unless it has one.
+// expire sets a result's expiry, unless it has one.
 func (c *conditionCache) expire(org auth.OrgID, result *nameset.Cache, after time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -18,8 +18,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A device has the metadata that it shows, which it may replace by a report, and the metadata that its owner has stated.
-// Groups follow only the latter. This file keeps reported values out of it until somebody adopts them.
+// A device has two kinds of metadata: the shown metadata, which the device may replace by a report, and the metadata that its
+// owner has stated. Groups follow only the stated metadata. This file keeps reported values out of it until somebody adopts them.
 
 const howToAdopt = "use --adopt-metadata, or adopt_metadata in the API (adoptMetadata in Watson's)"
 
@@ -198,7 +198,7 @@ func sameGroups(groups []groupMove, d records.Device, metadata, other string) bo
 // A metadataEdit applies a change to a JSON object in place.
 type metadataEdit func(object, change map[string]any)
 
-// editMetadata changes some keys. The others that the device has reported do not become the owner's by that.
+// editMetadata changes some keys. Other keys that the device has reported do not become stated metadata as a result.
 func editMetadata(d *records.Device, change string, edit metadataEdit) (err error) {
 	if d.StatedMetadata != "" && sameJSON(d.StatedMetadata, change) {
 		return nil // an exported device is imported again, and keeps its report

@@ -32,8 +32,8 @@ func (f MetadataFilter) check() error {
 	return nil
 }
 
-// narrow adds conditions that every match meets, since the two databases share no way to look into JSON.
-// Metadata without an escape sequence has each value as it is.
+// narrow adds SQL conditions that every match meets, as a prefilter: the two databases have no common way to
+// query JSON. Metadata without an escape sequence contains each value literally.
 func (f MetadataFilter) narrow(q *iam.Statement) {
 	for _, path := range slices.Sorted(maps.Keys(f)) {
 		q.And("(REPLACE(metadata, %s, '') <> metadata OR REPLACE(metadata, %s, '') <> metadata)", f[path], `\`)

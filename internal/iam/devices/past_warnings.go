@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// This file warns of the changes that give a device's past to others, or take it out of finished totals.
+// This file warns of changes that give others access to a device's history, or that remove the history from finished totals.
 
 const handoverAdvice = "for a change of customer, use keepmq device handover, or Hand over in the console"
 
@@ -23,12 +23,12 @@ func (r *Service) SetHasReadings(fn HasReadings) { r.hasReadings = fn }
 
 type noPastWarningsKey struct{}
 
-// withoutPastWarnings returns a context for moves whose effect on the past is told in another way.
+// withoutPastWarnings returns a context for moves whose effect on the history is reported in another way.
 func withoutPastWarnings(ctx context.Context) context.Context {
 	return context.WithValue(ctx, noPastWarningsKey{}, true)
 }
 
-// anyHasReadings looks at the examples. For the others, it is enough that the organisation has any.
+// anyHasReadings checks the example devices. For the other devices, it is enough that the organisation has any readings.
 func (r *Service) anyHasReadings(ctx context.Context, org auth.OrgID, s Sample) bool {
 	if r.hasReadings == nil || !warning.IsCollected(ctx) {
 		return false
@@ -46,7 +46,7 @@ func (s Sample) nameOrCount() string {
 	return fmt.Sprintf("%d devices", s.Count)
 }
 
-// WarnOfJoining warns that a group gets the past of some devices with them, if they have one.
+// WarnOfJoining warns that a group also gets the history of the devices that join it, if they have any.
 func (r *Service) WarnOfJoining(ctx context.Context, org auth.OrgID, group string, s Sample) {
 	if r.anyHasReadings(ctx, org, s) {
 		const format = "the accounts, links and totals of group %s also get the past readings of %s; %s"
@@ -61,7 +61,7 @@ func (r *Service) warnOfLeaving(ctx context.Context, org auth.OrgID, group strin
 	}
 }
 
-// WarnOfDeletion warns that totals lose the past of some devices with them, if they have one.
+// WarnOfDeletion warns that totals lose the history of the deleted devices, if they have any.
 func (r *Service) WarnOfDeletion(ctx context.Context, org auth.OrgID, s Sample) {
 	if r.anyHasReadings(ctx, org, s) {
 		const format = "finished totals of types and groups lose the past readings of %s; to keep those, disable a device instead. " +

@@ -125,7 +125,7 @@ func importType(ctx context.Context, im resource.Importer, typ resource.Object) 
 		return err
 	}
 	if im.Call(ctx, http.MethodGet, typ.Path("/types/{id}"), nil, nil) != nil {
-		return err // the conflict is another
+		return err // the conflict has another cause
 	}
 	if !typ.Has("mapping") {
 		return nil

@@ -33,7 +33,7 @@ var groupSections = []resource.Section{{
 	},
 }}
 
-// normaliseMapping leaves out what the mapping's preset supplies.
+// normaliseMapping leaves out the fields that the mapping's preset supplies.
 func normaliseMapping(m resource.Object) {
 	if m.Text("register") == "0" || m.Is("known_only") {
 		delete(m, "register")
@@ -98,7 +98,7 @@ func groupImpact(ctx context.Context, api resource.API, c resource.Change) ([]st
 	return append(all, preview.DeletionSentences()...), err
 }
 
-// typeDeletionImpact warns of what goes with a type, and the caller cannot see.
+// typeDeletionImpact warns of things that are deleted with a type, and that the caller cannot see.
 func typeDeletionImpact(_ context.Context, _ resource.API, c resource.Change) ([]string, error) {
 	if c.After != nil {
 		return nil, nil

@@ -25,10 +25,10 @@ type Selection struct {
 	condition selector.Condition
 }
 
-// WholeOrg returns the reach of the server's own work, for which the rights were checked when it was set up.
+// WholeOrg returns the reach for the server's own work. The rights for that work were checked when it was set up.
 func WholeOrg(org auth.OrgID) Reach { return Reach{org: org} }
 
-// None returns the reach of no device.
+// None returns a reach that covers no device.
 func None(org auth.OrgID) Reach { return Reach{org: org, limited: true} }
 
 // WholeOrg is the function of that name, for conditions that may have last_seen.
@@ -40,9 +40,9 @@ func (r *Service) WholeOrg(org auth.OrgID) Reach {
 
 // LastSeen says when devices were last seen.
 type LastSeen struct {
-	// Columns are two SQL columns about a device d, of which the later counts: when it was seen itself, and through another client.
+	// Columns are two SQL columns about a device d: when it was seen directly, and when through another client. The later time counts.
 	Columns string
-	// Unstored returns what replaces the second for the device that was created at a time, or 0. Both are in Unix microseconds.
+	// Unstored returns a time that replaces the second column for the device with the given creation time, or 0. Both times are in Unix microseconds.
 	Unstored func(org auth.OrgID, name records.DeviceName, created int64) int64
 }
 
@@ -97,8 +97,8 @@ type Batch struct {
 	Done    bool                 // no more follow
 }
 
-// Next looks at up to limit devices after a cursor, and returns the selected ones. The first cursor is the zero name.
-// Its cost follows from limit, however few devices match.
+// Next examines up to limit devices after a cursor, and returns the selected ones. The first cursor is the zero
+// name. Its cost depends only on limit, however few devices match.
 func (s Selection) Next(ctx context.Context, from store.Viewer, after records.DeviceName, limit int) (Batch, error) {
 	if len(s.Devices) > 0 {
 		return s.nextNamed(ctx, from, after, limit)
@@ -162,8 +162,8 @@ func (s Selection) Has(ctx context.Context, from store.Viewer, name records.Devi
 	return len(selected) > 0, err
 }
 
-// Each calls found with all selected devices, some at a time. Give it the database rather than a transaction
-// that writes: it takes as long as the fleet is large.
+// Each calls found with all selected devices, in batches. Pass the database rather than a write transaction,
+// because the time that it takes grows with the fleet.
 func (s Selection) Each(ctx context.Context, from store.Viewer, found func([]records.DeviceName) error) error {
 	var batch Batch
 	for !batch.Done {
@@ -189,8 +189,8 @@ func (s Selection) Count(ctx context.Context, from store.Viewer) (int, error) {
 	return count, err
 }
 
-// columns returns what scan reads of a device d. The third column says whether it is within reach and in the group,
-// if any. As a condition, that would let one statement run through the whole fleet.
+// columns returns the columns that scan reads for a device d. The third says whether d is within reach and in
+// the group, if any. If that were a WHERE condition, one statement could run through the whole fleet.
 func (s Selection) columns(q *iam.Statement, group string) string {
 	var allowed string
 	allowed, q.Args = s.reach.Where("d", q.Args)

@@ -53,7 +53,7 @@ func (x Reach) CheckUnshared(ctx context.Context, from store.Viewer, names ...re
 	return records.SharedGateway(shared[0])
 }
 
-// Controlled returns a device if a may do p with it and with all that are attached to it.
+// Controlled returns a device if the actor has permission p for it and for all devices that are attached to it.
 func Controlled(ctx context.Context, r *Service, a iam.Actor, p rbac.Permission, org auth.OrgID, typ, id string) (records.Device, error) {
 	ctx, reach, err := r.Reach(ctx, a, org, p, rbac.Device{Type: typ, ID: id})
 	if err != nil {

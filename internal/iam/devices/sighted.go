@@ -11,9 +11,9 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// RegisterSighted creates devices that a mapping has found in topics, in one transaction.
-// Each has as its Maker the client that published for it. Nobody knows its token until that
-// is rotated. A device that exists by now is left alone. It checks no permission or limit.
+// RegisterSighted creates devices that a mapping has discovered in topics, in one transaction. The Maker of each
+// is the client that published for it. Nobody knows a new device's token until it is rotated. A device that
+// already exists is not changed. It checks no permission or limit.
 func (r *Service) RegisterSighted(ctx context.Context, org auth.OrgID, all []records.Device) error {
 	return r.core.ChangeMany(iam.ForOrg(ctx, org), iam.Actor{}, func(tx *store.Tx) ([]iam.Effect, error) {
 		var did []iam.Effect
@@ -48,8 +48,8 @@ func (r *Service) RegisterSighted(ctx context.Context, org auth.OrgID, all []rec
 	})
 }
 
-// Deletions returns a number that changes whenever a device may have been deleted, for
-// those who remember which devices exist.
+// Deletions returns a number that changes whenever a device may have been deleted. It is for callers that cache
+// which devices exist.
 func (r *Service) Deletions() uint64 { return r.deletions.Load() }
 
 func (r *Service) countDeletion(e iam.Effect) {

@@ -16,9 +16,9 @@ import (
 
 // The hand-overs of a device divide its time into tenures. This file says who sees which.
 //
-// A group sees the present tenure if it has the device. It sees an earlier one if it gave the device away at its end, or if it kept
-// the device then and has not lost it by an ordinary change since. A group that got the device later sees no earlier tenure, so a
-// customer gains nothing by putting the device into another group of hers.
+// A group sees the present tenure if it has the device. It sees an earlier tenure if it gave the device away at the end of
+// that tenure, or if it kept the device then and has not lost it by an ordinary change since. A group that got the device
+// later sees no earlier tenure, so a customer gains nothing by putting the device into another of their own groups.
 //
 //	hand-overs   A to B in March, B to A in July; the group "house" has the device throughout
 //	A            until March, and from July
@@ -37,7 +37,7 @@ const noEnd = math.MaxInt64
 // Has reports whether a time is in one of the periods.
 func (all Periods) Has(at int64) bool { return all.Overlap(at, at+1) }
 
-// Overlap reports whether any time from one to before another is in the periods.
+// Overlap reports whether the periods overlap the half-open interval [from, to).
 func (all Periods) Overlap(from, to int64) bool {
 	return slices.ContainsFunc(all, func(p Period) bool { return p.From < to && from < p.To })
 }
@@ -45,7 +45,7 @@ func (all Periods) Overlap(from, to int64) bool {
 // Ended reports whether the periods lack the present tenure.
 func (all Periods) Ended() bool { return len(all) == 0 || all[len(all)-1].To != noEnd }
 
-// A Viewer is whoever looks at the past of devices. The zero Viewer sees all of it, and each method narrows that.
+// A Viewer is whoever reads the history of devices. The zero Viewer sees all of it, and each method narrows the view.
 type Viewer struct {
 	limits  [][]string // a tenure must be seen by a group of each
 	chosen  []string
@@ -61,13 +61,13 @@ func (x Reach) Viewer() Viewer {
 	return Viewer{}.LimitedTo(x.groups...)
 }
 
-// LimitedTo narrows v to what any of some groups sees.
+// LimitedTo narrows v to the tenures that at least one of the groups sees.
 func (v Viewer) LimitedTo(groups ...string) Viewer {
 	v.limits = append(slices.Clip(v.limits), groups)
 	return v
 }
 
-// Choosing narrows v for a question about groups, such as their totals. Each counts only for the devices that it gave or got by a hand-over.
+// Choosing narrows v for a query about groups, such as their totals. Each group counts only for the devices that it gave or got by a hand-over.
 func (v Viewer) Choosing(groups ...string) Viewer {
 	v.chosen = slices.Concat(v.chosen, groups)
 	return v
@@ -88,15 +88,15 @@ func (v Viewer) Present() Viewer {
 // SeesAll reports whether no hand-over hides anything from v.
 func (v Viewer) SeesAll() bool { return len(v.limits)+len(v.chosen) == 0 && v.since == 0 && !v.present }
 
-// Tenures tells which periods a Viewer sees. Get it after choosing the devices, so that it has the hand-overs which have moved them.
-// The zero value hides nothing.
+// Tenures says which periods a Viewer sees. Get it after choosing the devices, so that it includes the
+// hand-overs that have moved them. The zero value hides nothing.
 type Tenures struct {
 	viewer   Viewer
 	lineages *Lineages
 	members  map[string]nameset.Union // by group
 }
 
-// Tenures checks no permission. Do not call it in a transaction.
+// Tenures returns the Tenures for a viewer. It checks no permission. Do not call it in a transaction.
 func (r *Service) Tenures(ctx context.Context, org auth.OrgID, v Viewer) (Tenures, error) {
 	if v.SeesAll() {
 		return Tenures{}, nil
@@ -115,7 +115,7 @@ func (r *Service) Tenures(ctx context.Context, org auth.OrgID, v Viewer) (Tenure
 	return t, nil
 }
 
-// Of returns the periods that the viewer sees of a TYPE:ID, and whether that is less than all. If not, there are no periods.
+// Of returns the periods of a TYPE:ID that the viewer sees, and whether anything is hidden. If nothing is hidden, it returns no periods.
 func (t Tenures) Of(source string) (seen Periods, partly bool) {
 	if t.lineages == nil {
 		return nil, false
@@ -159,7 +159,7 @@ func (t Tenures) Ended(source string) bool {
 	return partly && seen.Ended()
 }
 
-// sees reports whether the viewer sees the tenure that ends with all[i] or, beyond those, the present one.
+// sees reports whether the viewer sees the tenure that ends with all[i]. If i is past the last hand-over, that is the present tenure.
 func (t Tenures) sees(all []records.Handover, i int) bool {
 	v := t.viewer
 	if v.present && i < len(all) {
@@ -207,7 +207,7 @@ func (r *Service) Former(ctx context.Context, org auth.OrgID, groups ...string) 
 	return nameset.Of(names...), errs.While("list former devices", err)
 }
 
-// PastMatcher is Matcher for all devices of whose past x sees something: those that it reaches, and those that its groups have handed over.
+// PastMatcher is Matcher for all devices of which x sees some history: those that it reaches, and those that its groups have handed over.
 func (r *Service) PastMatcher(ctx context.Context, x Reach) (Matcher, error) {
 	if !x.limited {
 		return Matcher{}, nil
@@ -249,8 +249,8 @@ func (x Reach) SinceSQL(q *iam.Statement, source string, which records.HandoverT
 	return records.HeldSince(q, source, x.groups, which)
 }
 
-// DeviceSince checks what Device does. It returns when the hand-over was made that gave the device to x, or the zero time.
-// The device's logs from before that are not for x.
+// DeviceSince makes the same checks as Device. It returns the time of the hand-over that gave the device to x,
+// or the zero time. The device's logs from before that time are hidden from x.
 func (x Reach) DeviceSince(ctx context.Context, tx *store.Tx, typ, id string) (time.Time, error) {
 	if _, err := x.Device(ctx, tx, typ, id); err != nil || !x.limited {
 		return time.Time{}, err
@@ -259,7 +259,7 @@ func (x Reach) DeviceSince(ctx context.Context, tx *store.Tx, typ, id string) (t
 	return x.Since(all), err
 }
 
-// Since is DeviceSince for a device within reach whose hand-overs are at hand.
+// Since is DeviceSince for a device within reach whose hand-overs have already been read.
 func (x Reach) Since(all []records.Handover) time.Time {
 	if !x.limited {
 		return time.Time{}

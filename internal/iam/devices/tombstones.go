@@ -105,7 +105,7 @@ func (r *Service) takeID(ctx context.Context, tx *store.Tx, d records.Device, fr
 
 const whereTombstone = ` WHERE org = $1 AND source = $2 AND deleted_at = $3`
 
-// takeUnknownID assumes that the id was in use, as long as Backfill has not told which ones were.
+// takeUnknownID assumes that the id was in use before, as long as Backfill has not reported which ids were.
 func (r *Service) takeUnknownID(ctx context.Context, tx *store.Tx, d records.Device, from origin) error {
 	waiting, err := store.Column[string](ctx, tx, `SELECT org FROM tombstone_backfill WHERE org = $1`, d.Org)
 	if err != nil || len(waiting) == 0 {
@@ -130,8 +130,8 @@ func (r *Service) markReused(ctx context.Context, tx *store.Tx, org auth.OrgID, 
 	return r.setAside(ctx, tx, org, t.Source, t)
 }
 
-// Backfill adds the tombstones that earlier releases did not leave. sources are all names under
-// which the organisation has data; those of topics and of existing devices are ignored.
+// Backfill adds the tombstones that earlier releases did not create. sources has all names under which the
+// organisation has data; names of topics and of existing devices are ignored.
 func (r *Service) Backfill(ctx context.Context, org auth.OrgID, sources []string) error {
 	const add = `INSERT INTO device_tombstone (org, source, deleted_at) SELECT id, $2, $3 FROM org WHERE id = $1
 		AND NOT EXISTS (SELECT 1 FROM device WHERE org = $1 AND type = $4 AND id = $5)

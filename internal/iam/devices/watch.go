@@ -14,7 +14,7 @@ import (
 type Watcher interface {
 	// DeviceChanged says that a device was created, changed or deleted.
 	DeviceChanged(auth.OrgID, records.DeviceName)
-	// OrgChanged says that any device of the organisation may have been.
+	// OrgChanged says that any device of the organisation may have been created, changed or deleted.
 	OrgChanged(auth.OrgID)
 }
 
@@ -24,7 +24,7 @@ type Watchers struct {
 	all []Watcher
 }
 
-// Add has w told of all later changes.
+// Add subscribes w to all later changes.
 func (ws *Watchers) Add(w Watcher) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -49,7 +49,7 @@ func (ws *Watchers) Announce(org auth.OrgID, name records.DeviceName) {
 	ws.each(func(w Watcher) { w.DeviceChanged(org, name) })
 }
 
-// Watch has w told of every change to a device's name, details, gateway or disabled state.
+// Watch subscribes w to every change of a device's name, details, gateway or disabled state.
 func (r *Service) Watch(w Watcher) { r.watchers.Add(w) }
 
 // tellReplacement tells the watchers that an organisation was restored from a backup, or deleted.

@@ -36,7 +36,7 @@ var Resources = []resource.Resource{{
 	},
 }}
 
-// eraseBatchUse leaves the row itself, which keeps the hardware from enrolling again with the batch's token.
+// eraseBatchUse keeps the row itself, because the row stops the hardware from enrolling again with the batch's token.
 func eraseBatchUse(ctx context.Context, tx *store.Tx, d resource.ErasedDevice) error {
 	const q = `UPDATE enrolment_batch_device SET address = '', key_hash = substr(key_hash, 1, 1)
 		WHERE org = $1 AND batch IN (SELECT id FROM enrolment_batch WHERE org = $1) AND type = $2 AND device = $3

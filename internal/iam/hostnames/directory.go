@@ -31,8 +31,8 @@ func (d *Directory) HasUsers(org auth.OrgID) bool {
 	return d.Profiles[org] == records.ProfilePlain || d.Profiles[org] == records.ProfileHome
 }
 
-// isID reports whether s is to be read as an organisation's id. Beside a default
-// organisation, a word such as "sensor" or "broker" is not one just for its six letters.
+// isID reports whether s must be read as an organisation's id. If there is a default organisation, a word such
+// as "sensor" or "broker" does not count as an id merely because it has six letters.
 func (d *Directory) isID(s string) bool {
 	org, err := auth.ParseOrgID(s)
 	return err == nil && (d.Default == "" || d.Knows(org))

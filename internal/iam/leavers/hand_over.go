@@ -55,7 +55,7 @@ func (it *item) advise(text string) {
 	it.Advice += text
 }
 
-// mayReceive checks that the caller has some permissions.
+// mayReceive checks that the caller has the needed permissions.
 func (x *removal) mayReceive(needed rbac.Set) error {
 	if lacking := needed &^ rbac.Allow(x.holder); lacking != 0 {
 		return errs.E(errs.Denied, "you lack the permissions for it: %s", lacking)

@@ -17,7 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// keys handles API keys, and bridges, each of which is one.
+// keys handles API keys, including bridges, since each bridge is an API key.
 func (r *Service) keys() *access.Handler {
 	return &access.Handler{
 		Read: rbac.Of(rbac.ApplicationRead), Write: rbac.Of(rbac.ApplicationWrite), OnSide: records.Side.CheckApplication, Lasting: true,
@@ -25,7 +25,7 @@ func (r *Service) keys() *access.Handler {
 	}
 }
 
-// A keyRow is what decides whether an API key is somebody's belonging.
+// A keyRow has the fields that decide whether an API key is somebody's belonging.
 type keyRow struct {
 	access.Belonging
 	bridge   string // its name, if it is one
@@ -70,7 +70,7 @@ func listKeys(ctx context.Context, tx *store.Tx, org auth.OrgID, owners access.O
 	return owned, nil
 }
 
-// listSeenKeys learns from the audit log who was shown the valid tokens of each key, since earlier releases kept that nowhere else.
+// listSeenKeys reads from the audit log who was shown the valid tokens of each key, since earlier releases recorded that nowhere else.
 func (r *Service) listSeenKeys(ctx context.Context, tx *store.Tx, org auth.OrgID, person string, owners access.Owners) ([]access.Belonging, error) {
 	keys, err := readKeys(ctx, tx, org)
 	if err != nil {
@@ -137,8 +137,8 @@ func disableKey(ctx context.Context, tx *store.Tx, b access.Belonging, e *iam.Ef
 	return store.Exec(ctx, tx, `UPDATE application SET disabled = TRUE WHERE org = $1 AND key = $2`, e.Org, b.ID)
 }
 
-// orphanKey disables an API key whose owner is about to go. It also stores the limits that its owner has set to it,
-// so that it gains nothing when somebody takes it over.
+// orphanKey disables an API key whose owner is about to be removed. It also stores the limits that the owner's
+// rights put on the key, so that the key gains no rights when somebody takes it over.
 func (r *Service) orphanKey(ctx context.Context, tx *store.Tx, b access.Belonging, e *iam.Effect) error {
 	key := keyOf(e.Org, b.ID)
 	before, err := records.ReadStanding(ctx, tx, e.Org, key, r.core.Now())

@@ -63,7 +63,7 @@ func (r *Service) batches() *access.Handler {
 	return &access.Handler{Read: rbac.Of(rbac.CredentialRead), List: list, End: end}
 }
 
-// sessions handles those with which a sign-in application works in a member's name.
+// sessions handles the sessions with which a sign-in application acts in a member's name.
 func (r *Service) sessions() *access.Handler {
 	list := func(ctx context.Context, tx *store.Tx, org auth.OrgID, owners access.Owners) (all []access.Belonging, _ error) {
 		for owner := range owners {

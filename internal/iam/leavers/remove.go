@@ -37,8 +37,8 @@ type Choice struct {
 
 // Choices say what becomes of all belongings of a member.
 type Choices struct {
-	// Default is for those that are not in Items. What an API key owns follows that key instead.
-	// Without an Action, each that needs a choice must be in Items.
+	// Default applies to the belongings that are not in Items, except that those of an API key follow that key. If
+	// Default has no Action, every belonging that needs a choice must be in Items.
 	Default Choice
 	Items   map[string]Choice // by Belonging.Item
 	DryRun  bool
@@ -53,13 +53,13 @@ type Outcome struct {
 	Advice  string
 }
 
-// A Result is the outcomes that the caller may know, and the number of the others.
+// A Result has the outcomes that the caller may see, and the number of the others.
 type Result struct {
 	Items  []Outcome
 	Hidden int
 }
 
-// Remove removes a member, and hands each of their belongings over to a or ends it, all in one transaction.
+// Remove removes a member, and hands each of their belongings over to the actor or ends it, all in one transaction.
 func (r *Service) Remove(ctx context.Context, a iam.Actor, org auth.OrgID, person string, c Choices) (Result, error) {
 	locked, err := r.access.IsLocked(ctx, auth.Principal{Org: org, Kind: auth.Person, ID: person})
 	if err != nil {
@@ -92,13 +92,13 @@ type removal struct {
 	holder rbac.Holder
 	org    auth.OrgID
 	person string
-	locked bool // the member is
+	locked bool // the member is locked
 
 	items   []*item
 	effects []iam.Effect
 }
 
-// An item is a belonging with what is to become of it.
+// An item is a belonging, together with the choice for it.
 type item struct {
 	Outcome
 	choice Choice
@@ -153,7 +153,8 @@ func (x *removal) plan(ctx context.Context, all []access.Belonging, c Choices) e
 	return x.checkTaker(keys)
 }
 
-// choose returns the choice for an item, whose parent has its own already. One without an Action stops it, or keeps it if it is only Seen.
+// choose returns the choice for an item; its parent must have a choice already. A choice without an Action stops
+// the item, or keeps it if it is only Seen.
 func (x *removal) choose(it *item, c Choices) (Choice, error) {
 	choice, isNamed := c.Items[it.Item()]
 	switch {
@@ -182,7 +183,7 @@ func (x *removal) choose(it *item, c Choices) (Choice, error) {
 	return choice, nil
 }
 
-// checkTaker refuses a caller who is to receive something, and cannot. keys are the member's.
+// checkTaker refuses a caller who would receive a belonging, but cannot. keys has the member's API keys.
 func (x *removal) checkTaker(keys map[string]*item) error {
 	receives := func(it *item) bool {
 		if it.Seen {
@@ -204,7 +205,7 @@ func (x *removal) checkTaker(keys map[string]*item) error {
 	return nil
 }
 
-// carryOut hands over first, since what is handed over may belong to an API key that then ends.
+// carryOut applies the choices. It hands over first, since a belonging that is handed over may belong to an API key that then ends.
 func (x *removal) carryOut(ctx context.Context) error {
 	for _, it := range x.items {
 		var err error
@@ -249,7 +250,7 @@ func (x *removal) end(ctx context.Context, it *item) error {
 	return x.do(ctx, it, it.Handler.End)
 }
 
-// do takes a step, and keeps its audit record.
+// do runs a step, and keeps its audit record.
 func (x *removal) do(ctx context.Context, it *item, step access.Step) error {
 	e := iam.Effect{Org: x.org}
 	if err := step(ctx, x.tx, it.Belonging, &e); err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A value is what a fact says, as stored. Each kind uses some of the fields.
+// A value is the stored content of a fact. Each kind of fact uses some of the fields.
 type value struct {
 	Disabled  bool     `json:"disabled,omitempty"`
 	Until     int64    `json:"until,omitempty"` // when it runs out by itself
@@ -44,7 +44,7 @@ type part struct {
 	Groups  []string `json:"groups,omitempty"`
 }
 
-// These select name, parent and value of the current facts of the organisation $1.
+// These queries select the name, parent and value of the current facts of the organisation $1.
 const (
 	deviceRows = `type || ':' || id, CASE WHEN gateway_id = '' THEN '' ELSE gateway_type || ':' || gateway_id END,
 		CASE WHEN disabled THEN '{"disabled":true}' WHEN class <> 'Gateway' THEN '{}'

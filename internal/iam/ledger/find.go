@@ -91,8 +91,8 @@ func (r *Service) PastOrgs(ctx context.Context, person string, since time.Time) 
 	return store.Column[string](store.ForAll(ctx), r.core, q, person, since.UnixMicro())
 }
 
-// RightsKnownSince returns from when on the ledger is complete for an organisation, or the
-// zero time if it has been since the organisation was created.
+// RightsKnownSince returns the time since which the ledger is complete for an organisation. It returns the zero
+// time if the ledger has been complete since the organisation was created.
 func (r *Service) RightsKnownSince(ctx context.Context, org auth.OrgID) (time.Time, error) {
 	const q = `SELECT created_at, COALESCE((SELECT MIN(began_at) FROM rights_fact WHERE org = $1 AND kind = 'start'), $2) FROM org WHERE id = $1`
 	var created, began int64

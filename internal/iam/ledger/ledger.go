@@ -105,7 +105,7 @@ func stale(e iam.Effect) (all []scope) {
 	return all
 }
 
-// record brings the facts that some changes touched up to date.
+// record updates the facts that the given changes have affected.
 func (r *Service) record(ctx context.Context, tx *store.Tx, did []iam.Effect) error {
 	w := writer{r, tx, r.core.Now()}
 	var scopes []scope
@@ -124,7 +124,7 @@ func (r *Service) record(ctx context.Context, tx *store.Tx, did []iam.Effect) er
 			err = w.all(ctx, e.Org)
 		case "org.delete":
 			_, err = tx.ExecContext(ctx, `DELETE FROM rights_fact WHERE org = $1`, e.Org)
-		case "device.delete": // a gateway lets go of its devices
+		case "device.delete": // deleting a gateway detaches its devices
 			var attached map[key]string
 			attached, err = w.holding(ctx, scope{org: e.Org, kind: deviceFact, parent: e.Target})
 			for k := range attached {
@@ -144,8 +144,8 @@ func (r *Service) record(ctx context.Context, tx *store.Tx, did []iam.Effect) er
 	return errs.While("record rights", w.sync(ctx, scopes...))
 }
 
-// RecordRights brings the ledger up to date with what changed outside the registry: an
-// upgrade, which may add permissions to built-in roles, or a restore. It also drops old facts.
+// RecordRights updates the ledger after changes outside the registry: an upgrade, which may add permissions to
+// built-in roles, or a restore. It also drops old facts.
 func (r *Service) RecordRights(ctx context.Context) error {
 	ctx = store.ForAll(ctx)
 	var orgs []string

@@ -132,8 +132,8 @@ func (x *replay) run() {
 	}
 }
 
-// state adds the rights of a time in which neither the principal nor its organisation
-// changed. Rights over other devices only ever add up, so each device is taken alone.
+// state adds the rights for a period in which neither the principal nor its organisation changed. Rights over
+// other devices are purely additive, so each device is handled separately.
 func (x *replay) state(who auth.Principal, org, v value, when timeset.Set) {
 	id := profile.Identity{Ref: auth.Ref{Principal: who, Client: (&access.Account{Principal: who}).UsualClient()},
 		Role: v.Role, Clients: v.Clients, Home: profile.HomeOptions{Prefix: org.Prefix, V0: org.V0}}
@@ -165,8 +165,8 @@ func (x *replay) state(who auth.Principal, org, v value, when timeset.Set) {
 	}
 }
 
-// within calls use with what was left of an API key's rights after those of its maker, and of
-// that one's maker, for each time in which none of them changed. depth keys may follow.
+// within calls use with an API key's rights as limited by the rights of its maker, and of that maker's maker. It
+// does so for each period in which none of them changed. depth is how many more keys the chain may have.
 func (x *replay) within(held rbac.Held, maker string, depth int, when timeset.Set, use func(rbac.Held, timeset.Set)) {
 	if len(when) == 0 || len(held) == 0 || depth == 0 && strings.HasPrefix(maker, applicationFact) {
 		return
@@ -233,8 +233,8 @@ func (x *replay) members(group string) []fact {
 	return x.facts(scope{org: org, kind: groupFact, parent: group})
 }
 
-// topics adds what the broker would have granted. The last matching rule decides, so a
-// rule allows all that it matches except what later rules deny.
+// topics adds the topic rights that the broker would have granted. The last matching rule decides, so a rule
+// allows every topic that it matches, except those that later rules deny.
 func (x *replay) topics(org value, id profile.Identity, when timeset.Set) {
 	if org.Disabled || len(when) == 0 {
 		return

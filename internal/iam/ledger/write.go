@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A key tells the facts of one scope apart.
+// A key identifies a fact within one scope.
 type key struct{ name, parent string }
 
 // A writer updates the ledger at one moment.
@@ -63,7 +63,7 @@ func (w writer) sync(ctx context.Context, scopes ...scope) error {
 	return nil
 }
 
-// beginDevices is sync for new devices, of which no fact holds yet.
+// beginDevices is sync for new devices, which have no facts yet.
 func (w writer) beginDevices(ctx context.Context, org auth.OrgID, names []records.DeviceName) error {
 	for some := range slices.Chunk(names, records.NamesAtOnce) {
 		q := iam.Statement{Args: []any{org, deviceFact, w.now.UnixMicro()}}
@@ -104,8 +104,8 @@ func (w writer) move(ctx context.Context, org auth.OrgID, m iam.Moves) error {
 // startFact marks an organisation whose facts have been complete since it began.
 const startFact = "start"
 
-// all records an organisation that is new to the ledger. Of a known one it checks the
-// holders of roles only, since only their rights depend on the release.
+// all records an organisation that is new to the ledger. For a known organisation it checks only the holders of
+// roles, since only their rights depend on the release.
 func (w writer) all(ctx context.Context, org auth.OrgID) error {
 	started, err := w.holding(ctx, scope{org: org, kind: startFact})
 	if err != nil {

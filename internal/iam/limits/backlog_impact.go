@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
-// backlogLimits are those from which a route's backlog gets its size.
+// backlogLimits are the limits that determine the size of a route's backlog.
 var backlogLimits = []string{quota.OrgQueue.String(), quota.OrgQueueBytes.String(), quota.OrgRoutes.String()}
 
 // AffectsBacklogs reports whether a change of the organisation's limits changes what the backlogs of routes may hold.

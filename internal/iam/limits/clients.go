@@ -12,15 +12,15 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A Client is an API key, MQTT user or bridge with what is set for it alone. That is kept in the row
-// of the key or user, and so ends with it.
+// A Client is an API key, MQTT user or bridge, with its individual limits. The limits are stored in the row of
+// the key or user, and so are deleted with it.
 type Client struct {
 	Principal auth.Principal
 	Bridge    string // the bridge's name, if it is the API key of one
 	Limits    quota.Limits
 }
 
-// Name returns how an owner calls the client. Its kind is application, user or bridge.
+// Name returns the name by which an owner knows the client. The kind is application, user or bridge.
 func (c Client) Name() (kind, name string) {
 	if c.Bridge != "" {
 		return "bridge", c.Bridge
@@ -49,8 +49,8 @@ const clientRows = `SELECT org, kind, id, bridge, queue_full FROM (
 		FROM application a LEFT JOIN bridge b ON b.org = a.org AND b.key = a.key WHERE a.org = $1
 	UNION ALL SELECT org, 'user', name, '', queue_full FROM mqtt_user WHERE org = $1) c`
 
-// OfBridge completes a bridge's own limits. Its session lasts as long as the installation allows, so that a short
-// expiry, which is meant for abandoned sessions, does not discard what waits for a bridge that is down or paused.
+// OfBridge completes a bridge's own limits. A bridge's session lasts as long as the installation allows. So a short
+// expiry, which is meant for abandoned sessions, does not discard the queued messages of a bridge that is down or paused.
 func OfBridge(own quota.Limits) quota.Limits {
 	_, longest := quota.ClientSessionExpiry.Range()
 	return own.With(quota.ClientSessionExpiry, longest)
@@ -72,8 +72,8 @@ func readClient(ctx context.Context, tx *store.Tx, p auth.Principal) (Client, er
 	return iam.One[Client](row, errs.E(errs.NotFound, "%s %q not found", p.Kind, iam.Clip(p.ID)))
 }
 
-// ClientLimits returns what is set for one client, its group and its organisation. The caller has
-// checked that a may see the client.
+// ClientLimits returns the limits that are set for one client, its group and its organisation. The caller has
+// checked that the actor may see the client.
 func (r *Service) ClientLimits(ctx context.Context, a iam.Actor, p auth.Principal) (Limits, error) {
 	l, err := r.shownLimits(ctx, a, iam.LimitKey{Org: p.Org, Type: p.LimitGroup()})
 	if err != nil || !hasOwnLimits(p) {
@@ -84,8 +84,8 @@ func (r *Service) ClientLimits(ctx context.Context, a iam.Actor, p auth.Principa
 	return l, err
 }
 
-// SetClientLimits chooses what the full queues of one API key or MQTT user do. With nil as the value, it
-// follows its organisation again. Since refuse can stop any publisher, it takes the right for the whole organisation.
+// SetClientLimits sets the policy for the full queues of one API key or MQTT user. A nil value makes the client follow its
+// organisation again. Since the policy refuse can stop any publisher, the actor needs the permission for the whole organisation.
 func (r *Service) SetClientLimits(ctx context.Context, a iam.Actor, p auth.Principal, change map[string]any) error {
 	ctx, _, err := r.access.Permit(ctx, a, p.Org, rbac.LimitWrite, rbac.WholeOrg)
 	if err != nil {
@@ -125,8 +125,8 @@ func (r *Service) SetClientLimits(ctx context.Context, a iam.Actor, p auth.Princ
 	})
 }
 
-// Clients lists the API keys, MQTT users and bridges that have limits of their own. As the list of queues,
-// which names the same clients, it takes access to all devices.
+// Clients lists the API keys, MQTT users and bridges that have limits of their own. It needs access to all
+// devices, like the list of queues, which names the same clients.
 func (r *Service) Clients(ctx context.Context, a iam.Actor, org auth.OrgID, p iam.Page) ([]Client, string, error) {
 	ctx, _, err := r.access.Permit(ctx, a, org, rbac.LimitRead, rbac.WholeOrg)
 	if err != nil {
@@ -158,7 +158,7 @@ func (r *Service) Exceptions(ctx context.Context, org auth.OrgID) ([]Client, err
 	return iam.List[Client](iam.ForOrg(ctx, org), r.core, clientRows+` WHERE queue_full <> 0 OR bridge <> ''`, org)
 }
 
-// Client returns what is set for p alone. It checks no permission.
+// Client returns the individual limits of p. It checks no permission.
 func (r *Service) Client(ctx context.Context, p auth.Principal) (Client, error) {
 	if !hasOwnLimits(p) {
 		return Client{Principal: p}, nil

@@ -44,7 +44,7 @@ func (r *Service) grown(ctx context.Context, org auth.OrgID) (quota.Limits, erro
 	return grown, err
 }
 
-// countDevices returns a recent count. While the database is away, it returns the last one.
+// countDevices returns a recent count. While the database is unavailable, it returns the last count.
 func (r *Service) countDevices(ctx context.Context, org auth.OrgID) (int64, error) {
 	found, _ := r.counts.Load(org)
 	last, known := found.(deviceCount)

@@ -57,7 +57,7 @@ func limitImpact(ctx context.Context, api resource.API, kind string, c resource.
 	return append(all, backlogs...), err
 }
 
-// usagePaths returns the routes with the usage of a kind's limits. That of devices and gateways is measured by type.
+// usagePaths returns the API routes that report the usage of a kind's limits. For devices and gateways, usage is measured by type.
 func usagePaths(ctx context.Context, api resource.API, kind, typ string) (paths []string, err error) {
 	switch kind {
 	case "":

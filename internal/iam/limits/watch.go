@@ -32,7 +32,7 @@ type Watch struct {
 	warned map[warning]time.Time
 }
 
-// A warning has the limit's value, so that a changed limit is warned of anew.
+// A warning includes the limit's value, so that a changed limit causes a new warning.
 type warning struct {
 	org   auth.OrgID
 	limit quota.Limit

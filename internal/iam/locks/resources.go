@@ -41,7 +41,7 @@ func importLock(ctx context.Context, im resource.Importer, lock resource.Object)
 	return im.Call(ctx, http.MethodPost, "/locks", request, nil)
 }
 
-// isImported leaves out the locks that have ended, and those of people and API keys: an import disables those keys.
+// isImported leaves out expired locks, and the locks of people and API keys. An import disables such keys instead.
 func isImported(lock resource.Object) bool {
 	kind, _, _ := strings.Cut(lock.Text("target"), ":")
 	ofAccount := lock.Text("kind") == records.LockPrincipal && (kind == "application" || kind == "person")

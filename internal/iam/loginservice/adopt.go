@@ -19,9 +19,9 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Admit completes a login that e has allowed, and that locks and network rules have let pass.
-// It reports whether the name is now an MQTT user's, whose password must then be checked as usual.
-// Otherwise it notes that the client depends on the service. A failed adoption does not fail the login.
+// Admit completes a login that e has allowed, and that has passed the locks and network rules. It reports
+// whether the name now belongs to an MQTT user, whose password must then be checked as usual. Otherwise it
+// records that the client depends on the service. A failed adoption does not fail the login.
 func Admit(ctx context.Context, r *Service, e *Endpoint, l httpauth.Login, v httpauth.Verdict) (isUser bool) {
 	v.Notes = notesFor(l, v)
 	fingerprint := r.fingerprintOf(e, l, v)
@@ -52,7 +52,7 @@ func Admit(ctx context.Context, r *Service, e *Endpoint, l httpauth.Login, v htt
 	return false
 }
 
-// notesFor returns the notes of a verdict, with one if the login's names cannot be put into its topics.
+// notesFor returns the notes of a verdict. It adds a note if the login's names cannot be put into the verdict's topics.
 func notesFor(l httpauth.Login, v httpauth.Verdict) []string {
 	usesName := slices.ContainsFunc(v.ACL, func(e httpauth.Entry) bool { return strings.Contains(e.Filter, "%u") })
 	if usesName && !profile.Harmless(l.Username) || v.ACL.UsesClientID() && !profile.Harmless(l.ClientID) {
@@ -67,7 +67,7 @@ var errKnown = errors.New("the name was taken meanwhile")
 // obstacle returns the reason why a client is not adopted, for the owner.
 func obstacle(why string) error { return errs.E(errs.Conflict, "not adopted: %s", why) }
 
-// checkAdoptable refuses a login of which a user would not be a faithful copy.
+// checkAdoptable refuses a login that an MQTT user could not reproduce exactly.
 func checkAdoptable(ctx context.Context, from store.Viewer, org auth.OrgID, l httpauth.Login, v httpauth.Verdict) error {
 	switch {
 	case !v.Expires.IsZero():

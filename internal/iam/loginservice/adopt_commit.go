@@ -30,8 +30,8 @@ type adoption struct {
 	err  error
 }
 
-// commitAdoption stores an adoption by group commit: the login that gets the organisation's turn also stores those
-// that wait. So a fleet moves in about as fast as it reconnects, and has one transaction open at a time.
+// commitAdoption stores an adoption by group commit: the login that gets the organisation's turn also stores the
+// waiting adoptions. So a fleet is adopted about as fast as it reconnects, with only one transaction open at a time.
 func (r *Service) commitAdoption(ctx context.Context, a *adoption) error {
 	g := r.gateOf(a.user.Org)
 	select {
@@ -97,7 +97,7 @@ func (a *adoption) effect() iam.Effect {
 		Detail: map[string]any{"login_service": a.service.name, "rules": records.DescribeRules(a.user.Rules)}}
 }
 
-// recordAdoption counts an adoption, unless a change has overtaken the verdict.
+// recordAdoption counts an adoption, unless a change has made the verdict outdated.
 func (e *Endpoint) recordAdoption(ctx context.Context, tx *store.Tx, user string, now time.Time) error {
 	open, err := records.OpenToLoginService(ctx, tx, e.org, user)
 	if err != nil {

@@ -54,10 +54,10 @@ func Ask(ctx context.Context, r *Service, e *Endpoint, l httpauth.Login) (httpau
 	return v, nil
 }
 
-// askCached returns a remembered verdict, waits for an equal call that runs, or makes the call.
+// askCached returns a cached verdict, waits for an identical call that is in progress, or makes the call.
 func (r *Service) askCached(ctx context.Context, e *Endpoint, l httpauth.Login, request safehttp.Request) (httpauth.Verdict, error) {
 	g := r.gateOf(e.org)
-	// The key covers all that the service sees, so no verdict is used for a login that it might judge otherwise.
+	// The key covers everything that the service sees, so no verdict is reused for a login that the service might judge differently.
 	asked := fmt.Appendf(nil, "%q %q %q %q %q", e.revision(), l.Username, request.URL, request.Header, request.Body)
 	key := string(r.core.Ring.MAC("registry/login service/1\x00", asked))
 	answer, isNew := g.answers.claim(key, r.core.Clock())
@@ -88,7 +88,7 @@ func (r *Service) askLimited(ctx context.Context, e *Endpoint, l httpauth.Login,
 	ofName, ofAddress := bucketsOf(l)
 	buckets := []bucket{ofName, ofAddress}
 	if g.isLow(r.core.Clock(), ofAddress) && r.hasLoggedIn(ctx, e, l.Username) {
-		buckets = buckets[:1] // it does not suffer from its neighbours behind a NAT
+		buckets = buckets[:1] // a known client is not limited by the failures of others behind its NAT
 	}
 	settle, err := g.charge(r.core.Clock(), buckets)
 	if err != nil {
@@ -104,7 +104,7 @@ var (
 	errAbandoned = errors.New("the client's connection ended first")
 )
 
-// noteOutcome keeps the state of a service for its owner, and reports the failures that are the service's.
+// noteOutcome records the state of a service for its owner, and reports the failures that the service has caused.
 func (r *Service) noteOutcome(ctx context.Context, e *Endpoint, err error) {
 	g := r.gateOf(e.org)
 	switch {

@@ -7,7 +7,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/loginservice/httpauth"
 )
 
-// How long a verdict is remembered. Using it does not prolong that.
+// How long a verdict is cached. Using a verdict does not extend that time.
 const (
 	allowedFor = 30 * time.Second
 	deniedFor  = 5 * time.Second
@@ -53,8 +53,8 @@ func (c *answerCache) claim(key string, now time.Time) (a *cachedAnswer, isNew b
 	return a, true
 }
 
-// finish hands the result in a to those who wait. It is remembered unless it is an error, the cache is
-// full, or the cache was cleared during the call.
+// finish passes the entry's result to the waiting logins. The result is cached unless it is an error, the cache
+// is full, or the cache was cleared during the call.
 func (c *answerCache) finish(key string, a *cachedAnswer, now time.Time) {
 	defer close(a.done)
 	c.mu.Lock()

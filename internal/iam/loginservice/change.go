@@ -14,8 +14,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// permitChange checks that a may decide who logs in. A service can let in any name with any
-// rights, so that takes the permission to create MQTT users too.
+// permitChange checks that the actor may decide who logs in. A service can admit any name with any rights, so
+// the actor also needs the permission to create MQTT users.
 func (r *Service) permitChange(ctx context.Context, a iam.Actor, org auth.OrgID) (context.Context, error) {
 	ctx, _, err := r.access.Permit(ctx, a, org, rbac.IssuerWrite, rbac.WholeOrg)
 	if err != nil {
@@ -24,7 +24,7 @@ func (r *Service) permitChange(ctx context.Context, a iam.Actor, org auth.OrgID)
 	return ctx, r.access.May(ctx, a, org, rbac.UserWrite, rbac.WholeOrg)
 }
 
-// Create gives a plain organisation its login service. It does not call it.
+// Create gives a plain organisation its login service. It does not call the service.
 func (r *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, name string, c Change) error {
 	ctx, err := r.permitChange(ctx, a, org)
 	if err != nil {
@@ -122,8 +122,8 @@ func (r *Service) nextVersion(ctx context.Context, e Endpoint, c Change) (*Endpo
 	return &e, iam.Outage.Wrap(r.seal(ctx, &e))
 }
 
-// effects returns the audit records of storing e. Adopted users outlast the service, so allowing
-// adoption has a record of its own, which an incident follows.
+// effects returns the audit records for storing e. Adopted users remain after the service is deleted, so
+// allowing adoption has a record of its own, which an incident can trace.
 func (e *Endpoint) effects(action string) []iam.Effect {
 	s := e.settings
 	stored := effectOn(e.org, e.name, action)

@@ -91,7 +91,7 @@ type pendingLogin struct {
 	history loginHistory
 }
 
-// add notes a login. earlier is the history of its name, unless another login has been noted since that was read.
+// add records a login. The parameter earlier is the history of its name, unless another login has been recorded since that history was read.
 func (p *pendingLogins) add(e *Endpoint, c Client, earlier loginHistory, fingerprint string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

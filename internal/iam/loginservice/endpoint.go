@@ -46,7 +46,7 @@ func (e *Endpoint) Principal(user string) auth.Principal {
 	return records.External(e.org, e.name, user)
 }
 
-// revision names this version of this service, and never anything else.
+// revision uniquely identifies this version of this service.
 func (e *Endpoint) revision() string { return e.uid + ":" + strconv.Itoa(e.version) }
 
 // sealedFor binds the sealed settings to the service.

@@ -39,14 +39,14 @@ type gate struct {
 	adoptions chan *adoption // unbuffered; its holder takes those that wait
 }
 
-// A problem is why a version of a service gave no verdict.
+// A problem is the reason why a version of a service gave no verdict.
 type problem struct{ revision, text string }
 
 func newGate() *gate {
 	return &gate{calls: make(chan struct{}, maxCalls), adopting: make(chan struct{}, 1), adoptions: make(chan *adoption)}
 }
 
-// enter waits for a turn to call the service. After nil, the caller must leave.
+// enter waits for a turn to call the service. If it returns nil, the caller must call leave afterwards.
 func (g *gate) enter(ctx context.Context) error {
 	defer g.waiting.Add(-1)
 	if g.waiting.Add(1) > maxWaiting || !acquire(ctx, g.calls, queueTime) {
@@ -68,8 +68,8 @@ func acquire(ctx context.Context, semaphore chan<- struct{}, timeout time.Durati
 	return false
 }
 
-// A source is an address whose failed logins are counted, for one user name or for all. There is
-// no count for a name alone, with which anybody could lock its owner out.
+// A source is an address whose failed logins are counted, for one user name or for all. Failures are never
+// counted by name alone, because then anybody could lock out the name's owner.
 type source struct {
 	address netip.Addr
 	user    string
@@ -88,15 +88,15 @@ func bucketsOf(l httpauth.Login) (ofName, ofAddress bucket) {
 	return ofName, ofAddress
 }
 
-// isLow reports whether a source has used half of its failures.
+// isLow reports whether a source has used half of its allowed failures.
 func (g *gate) isLow(now time.Time, b bucket) bool {
 	return g.failures.Tokens(now, b) < float64(b.Burst)/2
 }
 
 // charge applies the rate limits to one call, whose outcome must be passed to settle.
 //
-// Only failures cost a token. A source with few of them pays afterwards, so that a fleet behind one address
-// can use all calls at once. Any other pays first, or each new token would let maxCalls guesses through.
+// Only failures cost a token. A source with few failures pays after the call, so that a fleet behind one address can use
+// all calls at once. Any other source pays before the call; otherwise each new token would let maxCalls guesses through.
 func (g *gate) charge(now time.Time, buckets []bucket) (settle func(now time.Time, allowed bool), err error) {
 	prepaid := slices.ContainsFunc(buckets, func(b bucket) bool { return g.isLow(now, b) })
 	if prepaid && g.failures.Take(now, buckets...) > 0 {

@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// A Ref remembers a service's verdict as "login:UID:VERSION". If that had rules, ",topics:" and those follow.
+// A Ref records a service's verdict as "login:UID:VERSION". If the verdict had rules, ",topics:" and the rules follow.
 const loginProof = "login:"
 
 // Proof returns the Credential of a Ref for a client that e has allowed.

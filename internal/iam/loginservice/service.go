@@ -31,9 +31,9 @@ type Config struct {
 	HTTP func(roots *x509.CertPool) *http.Client
 	// CheckHost refuses a URL whose host is a forbidden IP address.
 	CheckHost func(*url.URL) error
-	// Failed is told of each login about which a service gave no verdict. It must not wait.
+	// Failed is called for each login about which a service gave no verdict. It must not block.
 	Failed func(org auth.OrgID, service string)
-	// Queued reports whether deleting the persistent sessions of who, which logs in with a client id, would lose messages.
+	// Queued reports whether messages would be lost by deleting the persistent sessions of a principal that logs in with the given client id.
 	Queued func(ctx context.Context, who auth.Principal, client string) (bool, error)
 }
 
@@ -49,7 +49,7 @@ type Service struct {
 	running   runningLogins
 
 	mu    sync.Mutex           // guards gates
-	gates map[auth.OrgID]*gate // they outlast changes of the settings, so that their bounds hold
+	gates map[auth.OrgID]*gate // gates survive changes of the settings, so that their limits hold
 }
 
 // New returns a Service that works on the store of c.

@@ -16,7 +16,7 @@ import (
 // maxCA bounds Settings.CA, in bytes.
 const maxCA = 16000
 
-// Settings are what the owner says about a login service. They are stored sealed.
+// Settings are the owner's configuration of a login service. They are stored sealed.
 type Settings struct {
 	httpauth.Spec
 	CA    string `json:"ca,omitempty"`    // in PEM; "": the system's authorities

@@ -13,11 +13,11 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// An MQTT user has one password and one list of rules. If the clients of a name have several, adopting the
-// first would lock the others out, or give them its rights. So each login is compared with the previous one
-// of its name, and a second password is remembered for as long as the name is.
+// An MQTT user has one password and one list of rules. If the clients that share a name have different ones,
+// adopting the first client would lock the others out, or give them its rights. So each login is compared with
+// the previous login of its name, and the use of a second password is remembered for as long as the name is.
 
-// In what two logins of a name have differed. The values are stored.
+// The ways in which two logins of a name can differ. The values are stored.
 const (
 	differInPasswords = "passwords"
 	differInRights    = "rights"
@@ -26,7 +26,7 @@ const (
 // hashBytes is the length of the hashes in a fingerprint: enough to notice a difference.
 const hashBytes = 4
 
-// A loginHistory is what is kept of the logins of one name.
+// A loginHistory summarises the logins of one name.
 type loginHistory struct {
 	fingerprint string // of the latest login, as PASSWORD.CLIENT.RIGHTS; "": none is known
 	differs     string // "": all logins were alike
@@ -35,8 +35,8 @@ type loginHistory struct {
 // ScanRow reads the value from a database row.
 func (h *loginHistory) ScanRow(row store.Scanner) error { return row.Scan(&h.fingerprint, &h.differs) }
 
-// followedBy returns the history after one more login. Rights may also differ because the service has changed them.
-// So only a login with another client id says something about them, and equal rights then end that difference.
+// followedBy returns the history after one more login. Rights may also differ because the service has changed them. So rights
+// are compared only for a login with another client id. If they are then equal, an earlier difference in rights is cleared.
 func (h loginHistory) followedBy(fingerprint string) loginHistory {
 	next := loginHistory{fingerprint, h.differs}
 	before, now := strings.Split(h.fingerprint, "."), strings.Split(fingerprint, ".")
@@ -87,14 +87,14 @@ func (r *Service) historyOf(ctx context.Context, e *Endpoint, user string) (logi
 	return stored[0], nil
 }
 
-// runningLogins holds the passwords' hashes of the logins that wait for a verdict or for their adoption.
-// After an outage the clients of a name all come at once, before any of them is in its history.
+// runningLogins holds the password hashes of the logins that wait for a verdict or for their adoption. After an
+// outage, all clients that share a name log in at once, before any of them is in the name's history.
 type runningLogins struct {
 	mu     sync.Mutex // guards byName
 	byName map[clientKey][]string
 }
 
-// Begin notes that a login runs until end is called, after Admit.
+// Begin records that a login is in progress. Call end after Admit.
 func Begin(r *Service, e *Endpoint, l httpauth.Login) (end func()) {
 	running, key, password := &r.running, clientKey{e.org, l.Username}, r.hashOf(e, l, l.Password.Reveal())
 	running.mu.Lock()

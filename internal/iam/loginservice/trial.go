@@ -24,7 +24,7 @@ const (
 	Unavailable = "unavailable"
 )
 
-// A Trial is what a service answered to its owner's test. Reason also explains the result Unavailable.
+// A Trial is a service's answer to its owner's test. Reason also explains the result Unavailable.
 type Trial struct {
 	Result string
 	httpauth.Verdict
@@ -84,7 +84,7 @@ func (r *Service) recordTrial(ctx context.Context, a iam.Actor, e *Endpoint, use
 	})
 }
 
-// trialNotes returns what might surprise the owner about a login that is allowed.
+// trialNotes returns notes on anything about an allowed login that might surprise the owner.
 func (r *Service) trialNotes(ctx context.Context, e *Endpoint, l httpauth.Login, v httpauth.Verdict) ([]string, error) {
 	shared, err := store.Read(ctx, r.core, func(tx *store.Tx) ([]records.Rule, error) { return records.ReadOrgRules(ctx, tx, e.org) })
 	if err != nil {

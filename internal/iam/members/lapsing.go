@@ -16,7 +16,7 @@ import (
 // notice is how long before its end a membership counts as ending.
 const notice = 7 * 24 * time.Hour
 
-// A Lapsing is a membership that has stopped or soon will, and on which something runs.
+// A Lapsing is a membership that has stopped or soon will, and whose rights something still uses.
 type Lapsing struct {
 	Org      auth.OrgID
 	Person   string
@@ -80,7 +80,7 @@ func (r *Service) withRunning(ctx context.Context, org auth.OrgID, all []Lapsing
 	return some, err
 }
 
-// warnOfStopping tells a what stops because a member is suspended, or gets another end date.
+// warnOfStopping warns the actor about the belongings that stop because a member is suspended, or gets another end date.
 func (r *Service) warnOfStopping(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.Holder, old, changed records.Member) error {
 	var news string
 	switch {

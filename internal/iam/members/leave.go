@@ -22,8 +22,8 @@ const (
 	namedInWarning = 4
 )
 
-// RemoveMember removes a person who owns no API key from an organisation. Everybody may leave.
-// All else that runs on their rights stops for good.
+// RemoveMember removes a person who owns no API key from an organisation. Any member may remove themselves.
+// Everything else that runs on their rights stops permanently.
 func (r *Service) RemoveMember(ctx context.Context, a iam.Actor, org auth.OrgID, person string) error {
 	return Remove(ctx, r, a, org, person, false, func(tx *store.Tx, h rbac.Holder, all []access.Belonging) ([]iam.Effect, error) {
 		owned := slices.DeleteFunc(slices.Clone(all), func(b access.Belonging) bool { return b.Seen })
@@ -59,11 +59,11 @@ func warnOf(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.Holder, org a
 // errDryRun rolls back a removal that would have succeeded.
 var errDryRun = errs.E(errs.Conflict, "this was a dry run")
 
-// A Settlement deals with the belongings of a member who is being removed by somebody who holds h, or refuses the removal.
+// A Settlement deals with the belongings of a member who is being removed, or refuses the removal. h has the rights of the remover.
 type Settlement func(tx *store.Tx, h rbac.Holder, all []access.Belonging) ([]iam.Effect, error)
 
-// Remove removes a member if a may do so. In the same transaction it calls settle first, and ends whatever that leaves them.
-// A dry run makes the same checks, and changes nothing.
+// Remove removes a member if the actor may do so. In the same transaction it first calls settle, and then ends
+// all belongings that the member still has. A dry run makes the same checks, and changes nothing.
 func Remove(ctx context.Context, r *Service, a iam.Actor, org auth.OrgID, person string, dryRun bool, settle Settlement) error {
 	ctx, _, err := r.mayMember(ctx, a, org, person, rbac.MemberWrite)
 	if err != nil {
@@ -84,7 +84,7 @@ func Remove(ctx context.Context, r *Service, a iam.Actor, org auth.OrgID, person
 				return nil, err
 			}
 			maker := ""
-			if h.Limited { // other customers' invitations are not theirs to withdraw
+			if h.Limited { // a limited caller must not withdraw other customers' invitations
 				maker = a.Principal.ID
 			}
 			if err := records.WithdrawInvitationsOfPerson(ctx, tx, person, maker, &e); err != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// An Ownership says how safely an organisation is owned. An owner may do everything with all devices, is
-// not suspended, and has no end.
+// An Ownership says how safely an organisation is owned. An owner is a member who may do everything with all
+// devices, is not suspended, and has no end date.
 type Ownership int
 
 // The ownerships, from worst to best.
@@ -54,8 +54,8 @@ func OwnershipOf(ctx context.Context, guard *access.Guard, tx *store.Tx, org aut
 	return best, nil
 }
 
-// KeepOwner runs a change of memberships, and fails if that has taken the organisation's last owner. An
-// organisation that has none already can still change, so that its leavers can be removed.
+// KeepOwner runs a change of memberships, and fails if the change has removed the organisation's last owner. An
+// organisation that already has no owner can still change, so that its leavers can be removed.
 func KeepOwner(ctx context.Context, guard *access.Guard, tx *store.Tx, org auth.OrgID, change func() error) error {
 	before, err := OwnershipOf(ctx, guard, tx, org)
 	if err != nil {

@@ -34,8 +34,8 @@ func KeepOut(ctx context.Context, tx *store.Tx, m records.Member, now time.Time)
 	return nil
 }
 
-// KeepOutIfDecided is KeepOut for a membership that a ends. Somebody who leaves of their own accord may come back,
-// unless that would rid them of a restriction.
+// KeepOutIfDecided is KeepOut for a membership that the actor ends. Somebody who leaves voluntarily may come
+// back, unless that would free them of a restriction.
 func KeepOutIfDecided(ctx context.Context, tx *store.Tx, a iam.Actor, m records.Member, now time.Time) error {
 	isLeaving := a.Self() && a.Principal.ID == m.Person
 	if isLeaving && !IsRestricted(m) {
@@ -51,7 +51,7 @@ func KeepOutIfDecided(ctx context.Context, tx *store.Tx, a iam.Actor, m records.
 	return KeepOut(ctx, tx, m, now)
 }
 
-// warnOfNamesakes names the other members on a side who seem to be the same person as m, and whom a decision about m leaves alone.
+// warnOfNamesakes names the other members on a side who seem to be the same person as m. A decision about m does not affect them.
 func warnOfNamesakes(ctx context.Context, tx *store.Tx, side records.Side, m records.Member) error {
 	q := iam.Statement{Args: []any{m.Org, m.Person}}
 	query := `SELECT m.person FROM member m JOIN member own ON own.org = m.org AND own.person = $2
@@ -116,8 +116,8 @@ type Newcomer struct {
 	Email           string // as asserted, verified or not; may be empty
 }
 
-// Objection returns why a new membership would undo what an administrator has decided, and about whom. The reason is
-// for the newcomer to read, and is "" if there is none.
+// Objection returns the reason why a new membership would undo an administrator's decision, and whom that
+// decision was about. The reason is shown to the newcomer, and is "" if there is none.
 func (n Newcomer) Objection(ctx context.Context, tx *store.Tx) (reason, about string, err error) {
 	subject := sealed.SignInSubject.Hash(tx, n.Subject)
 	address := records.InvitedHash(tx, n.Email)
@@ -164,7 +164,7 @@ type Removed struct {
 	At     time.Time
 }
 
-// ReadRemoved returns up to limit of an organisation's removed members, by id, after one.
+// ReadRemoved returns a page of up to limit removed members of an organisation, ordered by id.
 func ReadRemoved(ctx context.Context, tx *store.Tx, org auth.OrgID, after string, limit int) ([]Removed, error) {
 	const q = `SELECT person, MAX(removed_at) FROM removed_member WHERE org = $1 AND person > $2 GROUP BY person ORDER BY person LIMIT $3`
 	fields := func(x *Removed) []any { return []any{&x.Person, store.UnixTime(&x.At)} }

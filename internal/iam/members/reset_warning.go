@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// warnOfGain warns whoever gives m rights that are new to them, if a lesser administrator may have taken the account over.
+// warnOfGain warns whoever gives m new rights, if an administrator with fewer rights may have taken m's account over.
 func warnOfGain(ctx context.Context, tx *store.Tx, m records.Member, given rbac.Rights) error {
 	at, err := records.ReadOrgReset(ctx, tx, m.Person)
 	if err != nil || at.IsZero() {

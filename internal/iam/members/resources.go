@@ -41,7 +41,7 @@ var Resources = []resource.Resource{{
 	Routes:  "org/removed-members",
 	Opens:   []resource.Opening{{Kind: "readmission", Actions: "member.readmit", Containment: resource.Review}},
 	Tables:  resource.Tables{Org: "removed_member"},
-	// The rows outlast an account, or deleting it would be a way back in. They have only keyed hashes.
+	// The rows outlive the account; otherwise deleting it would be a way back in. They hold only keyed hashes.
 	PersonRows: []resource.PersonRows{{Table: "removed_member", Where: `person = $1`, Export: "org removed_at"}},
 	Export:     []resource.Part{{Name: "removed-members", Path: "/removed-members"}},
 	ToDo: []resource.Reminder{

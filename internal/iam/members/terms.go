@@ -10,8 +10,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// decideTerms records an administrator's change of a member from a sign-in provider, so that it outlasts the
-// next sign-in. An administrator can take from what the provider gives. What would add to it is refused.
+// decideTerms records an administrator's change of a member from a sign-in provider, so that it survives the next
+// sign-in. An administrator can reduce the access that the provider gives. A change that would extend it is refused.
 func decideTerms(ctx context.Context, tx *store.Tx, old records.Member, changed *records.Member) error {
 	if err := decideRole(ctx, tx, old, changed); err != nil {
 		return err
@@ -60,8 +60,8 @@ func decideEnd(ctx context.Context, tx *store.Tx, old records.Member, changed *r
 	return nil
 }
 
-// RoleOnTerms returns the role that holds for m if their provider gives another. That is the lesser of it and the role
-// that an administrator has set, or "" if each of the two allows something that the other does not.
+// RoleOnTerms returns m's effective role when their provider gives another role. That is the lesser of the provider's
+// role and the role that an administrator has set, or "" if each of the two allows something that the other does not.
 func RoleOnTerms(ctx context.Context, tx *store.Tx, m records.Member, given string) (string, error) {
 	limit := m.Terms.RoleLimit
 	if limit == "" {
@@ -78,7 +78,7 @@ func RoleOnTerms(ctx context.Context, tx *store.Tx, m records.Member, given stri
 	return "", nil
 }
 
-// IsRestricted reports whether an administrator has taken anything from what m's role, or m's provider, gives.
+// IsRestricted reports whether an administrator has reduced the access that m's role, or m's provider, gives.
 func IsRestricted(m records.Member) bool {
 	return m.Disabled || m.AccountDisabled || m.Limited || m.Terms.RoleLimit != "" || !m.End().IsZero()
 }

@@ -11,8 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A Compliance says how many devices of a type have what its policy asks for. All
-// devices have a token, so that it is certificates that may lack.
+// A Compliance says how many devices of a type meet its policy. All devices have a token, so only certificates can be missing.
 type Compliance struct {
 	Type    string
 	Policy  string
@@ -20,9 +19,8 @@ type Compliance struct {
 	Without int64 // of them: without a certificate that is good now, though the policy asks for one
 }
 
-// Compliance returns, for each device type, how its devices comply with policies
-// changed as p says, which is not done: a look before the change. The zero p is no
-// change.
+// Compliance returns, for each device type, how its devices would comply if the policies were changed as p says.
+// It is a preview, and changes nothing. The zero p means no change.
 func (r *Service) Compliance(ctx context.Context, a iam.Actor, org auth.OrgID, p Policies) ([]Compliance, error) {
 	ctx, _, err := r.access.Permit(ctx, a, org, rbac.NetworkRead, rbac.WholeOrg)
 	if err != nil {
@@ -84,8 +82,8 @@ func asksForCertificate(policy string) bool {
 	return policy == PolicyCertificate || policy == PolicyBoth
 }
 
-// hasCertificate says of a row d of device that it has a certificate that is good at $2:
-// one of ours, a registered one, or one of its organisation's own authority, with which it was here.
+// hasCertificate is the condition that a row d of device has a certificate that is valid at $2: one of ours, a
+// registered one, or one from its organisation's own authority with which the device has connected.
 const hasCertificate = `(EXISTS (SELECT 1 FROM device_certificate c WHERE c.org = d.org AND c.type = d.type AND c.device = d.id AND c.not_after > $2)
 	OR EXISTS (SELECT 1 FROM registered_certificate g WHERE g.org = d.org AND g.type = d.type AND g.device = d.id
 		AND (g.ends_at = 0 OR g.ends_at > $2) AND NOT ` + records.RegistrationRevoked + `)
@@ -140,7 +138,7 @@ func (r *Service) NonCompliant(ctx context.Context, a iam.Actor, org auth.OrgID,
 // A rangeQuery completes and runs a query from its FROM on. It reports whether the next range is wanted.
 type rangeQuery func(from string, q iam.Statement) (more bool, err error)
 
-// eachWithoutCertificate runs a query on the devices that follow one within its type and have no good certificate, range by range.
+// eachWithoutCertificate runs a query, range by range, on the devices of a type that follow a given device and have no valid certificate.
 func (r *Service) eachWithoutCertificate(ctx context.Context, org auth.OrgID, after records.DeviceName, run rangeQuery) error {
 	previous := records.DeviceRange{Last: after}
 	for previous.Last.Type == after.Type {

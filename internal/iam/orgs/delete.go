@@ -26,10 +26,9 @@ const (
 
 var errDeleting = errs.E(errs.Conflict, "the organisation is disabled, and the server is still deleting it; keepmq org list shows when it is gone")
 
-// DeleteOrg deletes an organisation with everything in it and shreds its data
-// key: what was sealed with it can never be read again, in no backup either. Its
-// id is never given to another.
-// Of a large one, it only begins the deletion, which Run completes, and waits for that as long as ctx allows.
+// DeleteOrg deletes an organisation with everything in it, and shreds its data key. Data that was sealed with
+// that key can never be read again, not even from a backup. The organisation's id is never reused. For a large
+// organisation it only begins the deletion, which Run completes, and waits for that as long as ctx allows.
 func (r *Service) DeleteOrg(ctx context.Context, a iam.Actor, id auth.OrgID) error {
 	if err := a.MayAdminister(); err != nil {
 		return err

@@ -37,7 +37,7 @@ func completePartitions(o records.Org) (records.Org, error) {
 	return o, nil
 }
 
-// SetPartitions stores how an organisation's messages should be divided. What is nil stays as it is.
+// SetPartitions stores how an organisation's messages should be divided. A nil argument leaves that setting unchanged.
 func (r *Service) SetPartitions(ctx context.Context, a iam.Actor, id auth.OrgID, count *int, key *string) error {
 	if err := a.MayAdminister(); err != nil {
 		return err

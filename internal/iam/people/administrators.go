@@ -53,8 +53,8 @@ func readAdministrators(ctx context.Context, tx *store.Tx) ([]Administrator, err
 	return all, nil
 }
 
-// AddAdministrator makes the person with an id or e-mail address an administrator. For an address
-// that nobody has, it creates an account with that name, or else named after the address.
+// AddAdministrator makes the person with an id or e-mail address an administrator. If nobody has the address, it
+// creates an account with the given name or, without a name, one that is named after the address.
 func (r *Service) AddAdministrator(ctx context.Context, a iam.Actor, who, name string) (Administrator, error) {
 	who = strings.ToLower(strings.TrimSpace(who))
 	if err := r.mayChangeAdministrators(ctx, a, who); err != nil {
@@ -82,7 +82,7 @@ func (r *Service) AddAdministrator(ctx context.Context, a iam.Actor, who, name s
 }
 
 func (r *Service) mayChangeAdministrators(ctx context.Context, a iam.Actor, who string) error {
-	if err := r.MayTakeKeys(ctx, a); err != nil { // as the new one then may
+	if err := r.MayTakeKeys(ctx, a); err != nil { // the new administrator will have that right too
 		return err
 	}
 	return iam.CheckText("person", who, 254)
@@ -115,7 +115,7 @@ func (r *Service) insertAdministrator(ctx context.Context, tx *store.Tx, email, 
 	return x, err
 }
 
-// promote makes an administrator of an existing account, which was named as who.
+// promote makes an existing account an administrator. The parameter who is the id or address by which the caller named it.
 func promote(ctx context.Context, tx *store.Tx, p records.Person, who string) (Administrator, error) {
 	provided, err := store.Value[bool](ctx, tx, `SELECT EXISTS (SELECT 1 FROM sign_in_subject WHERE person = $1)`, p.ID)
 	switch {
@@ -145,8 +145,8 @@ func promote(ctx context.Context, tx *store.Tx, p records.Person, who string) (A
 	return Administrator{Person: p, SecondFactor: factor}, err
 }
 
-// RemoveAdministrator takes an administrator's rights at once, and with them their support
-// access. The account and its memberships stay.
+// RemoveAdministrator withdraws an administrator's rights at once, including their support access. The account
+// and its memberships stay.
 func (r *Service) RemoveAdministrator(ctx context.Context, a iam.Actor, who string) error {
 	if err := r.mayChangeAdministrators(ctx, a, who); err != nil {
 		return err
@@ -176,7 +176,7 @@ func (r *Service) RemoveAdministrator(ctx context.Context, a iam.Actor, who stri
 	})
 }
 
-// keepAdministrator refuses to let an administrator go unless another one can sign in.
+// keepAdministrator refuses to remove an administrator unless another one can sign in.
 func (r *Service) keepAdministrator(ctx context.Context, tx *store.Tx, leaving string) error {
 	ids, err := store.Column[string](ctx, tx, `SELECT id FROM person WHERE admin AND NOT disabled`)
 	if err != nil {

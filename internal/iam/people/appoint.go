@@ -60,7 +60,7 @@ func (r *Service) AppointOwner(
 	return m, nil
 }
 
-// ownerlessOrg reads an organisation, and refuses one that can help itself.
+// ownerlessOrg reads an organisation, and refuses it if it has an owner who can appoint others.
 func (r *Service) ownerlessOrg(ctx context.Context, tx *store.Tx, org auth.OrgID) (records.Org, error) {
 	o, err := records.ReadOrg(ctx, tx, org)
 	if err != nil {
@@ -73,7 +73,7 @@ func (r *Service) ownerlessOrg(ctx context.Context, tx *store.Tx, org auth.OrgID
 	return o, errs.E(errs.Conflict, "organisation %q has an owner, who alone can appoint others", string(org))
 }
 
-// appointee returns the id of the person whom who names, if they can be an owner for good.
+// appointee returns the id of the named person, if they can be a permanent owner.
 func appointee(ctx context.Context, tx *store.Tx, a iam.Actor, org auth.OrgID, who string) (string, error) {
 	if strings.Contains(who, "@") {
 		id, err := records.SideOf(a, org, rbac.Holder{System: true}, rbac.MemberRead).FindMember(ctx, tx, who)

@@ -41,7 +41,7 @@ func (r *Service) People(ctx context.Context, a iam.Actor, p iam.Page) ([]record
 	return all, next, nil
 }
 
-// Pseudonym returns what stands for the actor of an audit record if that is a deleted person, and else "".
+// Pseudonym returns the pseudonym for the actor of an audit record if that is a deleted person, and otherwise "".
 func (r *Service) Pseudonym(ctx context.Context, actor string) string {
 	rest, isPerson := strings.CutPrefix(actor, auth.Person.String()+":")
 	if !isPerson {
@@ -59,9 +59,8 @@ func (r *Service) Pseudonym(ctx context.Context, actor string) string {
 	return records.Pseudonym(id)
 }
 
-// Managed returns the person with an id or e-mail address, if a may export their data and delete
-// their account. That is the person, an administrator, or whoever may remove them from the only
-// organisation that they have belonged to.
+// Managed returns the person with an id or e-mail address, if the actor may export their data and delete their account. The actor
+// must be that person, an administrator, or somebody who may remove the person from the only organisation that they have belonged to.
 func (r *Service) Managed(ctx context.Context, a iam.Actor, who string) (records.Person, error) {
 	if !a.Self() {
 		return records.Person{}, errs.E(errs.Denied, "only a person may export or delete an account; sign in with keepmq login")
@@ -100,7 +99,7 @@ func (r *Service) Managed(ctx context.Context, a iam.Actor, who string) (records
 		}
 		return p, nil
 	}
-	return records.Person{}, records.NoPerson(who) // as if there were none: a must not learn who has an account
+	return records.Person{}, records.NoPerson(who) // as if there were none: the actor must not learn who has an account
 }
 
 func findPerson(ctx context.Context, tx *store.Tx, who string) (records.Person, error) {
@@ -136,15 +135,15 @@ func (r *Service) mayRemove(ctx context.Context, a iam.Actor, org auth.OrgID, pe
 	})
 }
 
-// NoteExport puts on the audit record that a was given a person's data.
+// NoteExport records in the audit log that the actor was given a person's data.
 func (r *Service) NoteExport(ctx context.Context, a iam.Actor, person string) error {
 	return r.core.Change(store.ForAll(ctx), a, func(*store.Tx) (iam.Effect, error) {
 		return iam.Effect{Action: "person.export", Target: person}, nil
 	})
 }
 
-// Delete deletes the account of a person whom Managed has returned, with their memberships and
-// sessions. present is a's own password, if a has one. along runs in the same transaction.
+// Delete deletes the account of a person whom Managed has returned, with their memberships and sessions. The parameter
+// present is the actor's own password, if the actor has one. The function along runs in the same transaction.
 func (r *Service) Delete(ctx context.Context, a iam.Actor, p records.Person, present secret.String, along func(*store.Tx) error) error {
 	_, stored, err := r.readMe(ctx, a)
 	if err != nil {

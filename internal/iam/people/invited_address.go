@@ -24,7 +24,7 @@ func (r *Service) enterAddress(ctx context.Context, tx *store.Tx, m records.Memb
 	if err != nil {
 		return err
 	}
-	if m.Mailed { // the code was to be had nowhere else, so it proves the address
+	if m.Mailed { // the code was only sent by e-mail, so it proves the address
 		if holder.Confirmed {
 			return errHasAccount(m.InvitedEmail, "If you have lost its password, use \"Forgotten password\" or keepmq me forgotten")
 		}
@@ -67,8 +67,8 @@ func checkNoMember(ctx context.Context, tx *store.Tx, org auth.OrgID, holder rec
 		"If you have lost its password or second factor, ask an administrator for a reset link (keepmq member reset)", holder.Email)
 }
 
-// releaseAddress takes an unconfirmed address from the account of a former member of org, if that account leads nowhere.
-// So somebody who returns without their password starts afresh, and the inviter gets nothing of the old account.
+// releaseAddress removes an unconfirmed address from the account of a former member of org, if that account gives access to
+// nothing. So somebody who returns without their password starts afresh, and the inviter gains nothing from the old account.
 func (r *Service) releaseAddress(ctx context.Context, tx *store.Tx, org auth.OrgID, holder records.Person, e *iam.Effect) error {
 	member, err := isMember(ctx, tx, org, holder.ID)
 	if err != nil {
@@ -89,8 +89,9 @@ func (r *Service) releaseAddress(ctx context.Context, tx *store.Tx, org auth.Org
 var ErrMembershipMoved = errs.E(errs.Conflict, "this address has an account already, so your membership is now with that account; "+
 	"sign in with it. If you have lost its password, use \"Forgotten password\" or keepmq me forgotten")
 
-// moveMembership is ConfirmAddress for an address that another account has. If a joined as a new person with an invitation
-// to that address, the code proves that the other account is theirs. It gets the membership, and a can sign in no more.
+// moveMembership is ConfirmAddress for an address that another account has. If the actor joined as a new person
+// with an invitation to that address, the code proves that the other account is theirs. That account gets the
+// membership, and the actor's account can no longer sign in.
 func (r *Service) moveMembership(ctx context.Context, a iam.Actor, code secret.String) error {
 	err := r.core.ChangeMany(store.ForAll(ctx), a, func(tx *store.Tx) ([]iam.Effect, error) {
 		c, err := r.takeMailed(ctx, tx, mailedAddress, a.Principal.ID, code, errAddress)
@@ -123,8 +124,8 @@ func (r *Service) moveMembership(ctx context.Context, a iam.Actor, code secret.S
 	return ErrMembershipMoved
 }
 
-// readSoleMembership returns the membership of a person who has no address, and nothing but
-// what an invitation to email gave them. For anybody else it returns errAddress.
+// readSoleMembership returns the membership of a person who has no address, and whose only access comes from an
+// invitation to the address email. For anybody else it returns errAddress.
 func readSoleMembership(ctx context.Context, tx *store.Tx, person, email string) (records.Member, error) {
 	const q = `SELECT m.org FROM member m JOIN person p ON p.id = m.person
 		WHERE p.id = $1 AND p.email = '' AND NOT p.admin AND m.invited_hash = $2 AND (SELECT COUNT(*) FROM member WHERE person = $1) = 1`
@@ -138,7 +139,7 @@ func readSoleMembership(ctx context.Context, tx *store.Tx, person, email string)
 	return records.ReadMember(ctx, tx, orgs[0], person)
 }
 
-// copyMembership gives m to the account that has the address email. One that is a member already stays as it is.
+// copyMembership gives m to the account that has the address email. An account that is already a member is not changed.
 func copyMembership(ctx context.Context, tx *store.Tx, m records.Member, email string) ([]iam.Effect, error) {
 	holder, found, err := records.PersonByEmail(ctx, tx, email)
 	if err != nil {
@@ -172,7 +173,7 @@ func warnOfMember(ctx context.Context, tx *store.Tx, side records.Side, i Invita
 	return nil
 }
 
-// replaceInvitations withdraws the open invitations to the address of i, which a is about to make and has the rights h for.
+// replaceInvitations withdraws the open invitations to the address of i. The actor is about to create i, and has the rights h.
 func replaceInvitations(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.Holder, i Invitation, e *iam.Effect) error {
 	const q = `SELECT ` + invitationColumns + ` FROM invitation WHERE org = $1 ORDER BY id`
 	open, err := sealed.List(ctx, tx, (*Invitation).ScanRow, q, i.Org)
@@ -187,7 +188,7 @@ func replaceInvitations(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.H
 		}
 		err := side.CheckInvitation(ctx, tx, old.ID)
 		if err != nil && errs.CodeOf(err) == errs.NotFound {
-			continue // another customer's, of which a must not learn
+			continue // it belongs to another customer, and the actor must not learn of it
 		}
 		if err != nil {
 			return err
@@ -212,8 +213,8 @@ func replaceInvitations(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.H
 	return nil
 }
 
-// replaces reports whether i, whose maker has the rights h, is a correction of old. The maker must be able to withdraw
-// old and to make it. What somebody else has made for other groups is about another customer, and no mistake.
+// replaces reports whether i, whose maker has the rights h, is a correction of old. The maker must be able both to withdraw and
+// to create old. An invitation that somebody else has made for other groups concerns another customer, and is not a mistake.
 func (i Invitation) replaces(ctx context.Context, tx *store.Tx, h rbac.Holder, old Invitation) (bool, error) {
 	sameMaker := i.Maker == old.Maker && i.makerKey == old.makerKey
 	sharesGroup := slices.ContainsFunc(old.Groups, func(group string) bool { return slices.Contains(i.Groups, group) })

@@ -29,10 +29,10 @@ func (p *SignInProvider) roleOf(groups []string) string {
 	return ""
 }
 
-// provide brings a membership in line with what a provider asserts. refused says why the person may not come in. What has
-// changed is kept even then, so that somebody who has lost their group loses their API keys too.
+// provide updates a membership to match the provider's claims. The result refused says why the person may not
+// sign in. The changes are kept even then, so that somebody who has lost their group loses their API keys too.
 func (r *Service) provide(ctx context.Context, tx *store.Tx, p SignInProvider, person records.Person, x External, e *iam.Effect) (refused, err error) {
-	x.Email, _ = normalEmail(x.Email) // one that is malformed is none, and keeps nobody from signing in
+	x.Email, _ = normalEmail(x.Email) // a malformed address counts as none, and does not prevent signing in
 	m, err := records.ReadMember(ctx, tx, p.Org, person.ID)
 	roleBefore := m.Role
 	if err != nil && errs.CodeOf(err) == errs.NotFound {
@@ -54,7 +54,7 @@ func (r *Service) provide(ctx context.Context, tx *store.Tx, p SignInProvider, p
 	if m.Role != roleBefore {
 		e.Detail["role"], e.Detail["role_before"] = m.Role, roleBefore
 	}
-	// Others may stand on these rights; their end has moved in any case.
+	// Other accounts may depend on these rights, and the end of the rights has moved in any case.
 	if err := access.AffectHolders(ctx, tx, p.Org, e); err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func (r *Service) provide(ctx context.Context, tx *store.Tx, p SignInProvider, p
 	return refused, nil
 }
 
-// refuseDecided returns the refusal for a member whom an administrator has suspended, or whose end is past.
+// refuseDecided returns the refusal for a member whom an administrator has suspended, or whose end date has passed.
 func (r *Service) refuseDecided(m records.Member) error {
 	switch m.State(r.core.Now()) {
 	case records.MemberDisabled:
@@ -75,8 +75,8 @@ func (r *Service) refuseDecided(m records.Member) error {
 	return nil
 }
 
-// refuseInvited is for an account from p that has since accepted an invitation, as a leaver may who returns. It may have no
-// other way to sign in, so p still opens it. The membership stays as the invitation has made it.
+// refuseInvited handles an account from p that has since accepted an invitation, for example a leaver who has returned. The
+// account may have no other way to sign in, so p can still sign it in. The membership stays as the invitation has set it.
 func (r *Service) refuseInvited(p SignInProvider, m records.Member, x External) error {
 	if p.roleOf(x.Groups) == "" {
 		return errNoGroup
@@ -106,7 +106,7 @@ func (r *Service) admit(
 	return m, nil, members.Insert(ctx, tx, m)
 }
 
-// renew stores that a provider gives m a role as of now, or with "" none. refused says why m has no role then.
+// renew stores that a provider gives m a role as of now; "" means no role. The result refused says why m then has no role.
 func (r *Service) renew(ctx context.Context, tx *store.Tx, p SignInProvider, m *records.Member, given string) (refused, err error) {
 	if given == "" {
 		lapse(m, r.core.Now())
@@ -133,8 +133,8 @@ func (r *Service) renew(ctx context.Context, tx *store.Tx, p SignInProvider, m *
 	return nil, records.UpdateMember(ctx, tx, *m)
 }
 
-// isLastOwner reports whether m is an owner without an end, and the organisation has only such owners from
-// providers. They keep their role until they have appointed another.
+// isLastOwner reports whether m is an owner without an end date, and all such owners of the organisation come
+// from providers. Such an owner keeps the role until they have appointed another.
 func (r *Service) isLastOwner(ctx context.Context, tx *store.Tx, m records.Member) (bool, error) {
 	role, _ := rbac.Builtin(m.Role)
 	if role.Set != rbac.All || !m.Expires.IsZero() {
@@ -154,8 +154,8 @@ func lapse(m *records.Member, now time.Time) {
 	}
 }
 
-// noteClaims stores the groups, the address and the name that a provider asserts of m. The address stays with the
-// membership: on the account it would let one organisation's provider take an address from somebody in another.
+// noteClaims stores the groups, the address and the name that a provider asserts for m. The address is stored with the membership.
+// If it were stored with the account, one organisation's provider could take an address from a person in another organisation.
 func noteClaims(ctx context.Context, tx *store.Tx, m records.Member, x External, e *iam.Effect) error {
 	groups, err := json.Marshal(x.Groups)
 	if err != nil {

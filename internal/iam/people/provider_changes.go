@@ -16,8 +16,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// PutSignInProvider makes a provider, or changes the one of that name. Without a secret the one there is stays.
-// A change takes from its members only what PreviewSignInProvider says.
+// PutSignInProvider creates a provider, or changes the one of that name. If no secret is given, the stored
+// secret stays. The provider's members lose only the access that PreviewSignInProvider lists.
 func (r *Service) PutSignInProvider(ctx context.Context, a iam.Actor, p SignInProvider, key secret.String) (SignInProvider, error) {
 	ctx, h, err := r.access.Permit(ctx, a, p.Org, rbac.IssuerWrite, rbac.WholeOrg)
 	if err != nil {
@@ -93,7 +93,7 @@ func replacedProvider(ctx context.Context, tx *store.Tx, h rbac.Holder, p SignIn
 	return old, nil
 }
 
-// storeProvider stores p in place of old, and takes from its members what that takes.
+// storeProvider stores p in place of old, and applies the resulting losses to its members.
 func (r *Service) storeProvider(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.Holder, old, p SignInProvider, e *iam.Effect) error {
 	e.Detail = p.detail()
 	losses, err := r.lossesByChange(ctx, tx, old, p)
@@ -109,7 +109,7 @@ func (r *Service) storeProvider(ctx context.Context, tx *store.Tx, a iam.Actor, 
 	return insertProvider(ctx, tx, p)
 }
 
-// PreviewSignInProvider returns who would lose what by PutSignInProvider, and changes nothing.
+// PreviewSignInProvider returns the access that members would lose through PutSignInProvider. It changes nothing.
 func (r *Service) PreviewSignInProvider(ctx context.Context, a iam.Actor, p SignInProvider) ([]Loss, error) {
 	ctx, h, err := r.access.Permit(ctx, a, p.Org, rbac.IssuerWrite, rbac.WholeOrg)
 	if err != nil {
@@ -131,7 +131,7 @@ func (r *Service) PreviewSignInProvider(ctx context.Context, a iam.Actor, p Sign
 	})
 }
 
-// PreviewProviderDeletion returns who would lose what by DeleteSignInProvider, and changes nothing.
+// PreviewProviderDeletion returns the access that members would lose through DeleteSignInProvider. It changes nothing.
 func (r *Service) PreviewProviderDeletion(ctx context.Context, a iam.Actor, org auth.OrgID, name string) ([]Loss, error) {
 	ctx, h, err := r.access.Permit(ctx, a, org, rbac.IssuerWrite, rbac.WholeOrg)
 	if err != nil {
@@ -231,7 +231,7 @@ func (r *Service) SetSignInProviderDisabled(ctx context.Context, a iam.Actor, or
 		if old.uid == a.Provider {
 			return e, errs.E(errs.Conflict, "you signed in through %q, so this would shut you out; correct its settings, or sign in another way", name)
 		}
-		if !disabled { // disabling it, like deleting it, does not take the rights that it gives
+		if !disabled { // disabling or deleting a provider does not require the rights that it gives
 			if err := old.mayGive(ctx, tx, h); err != nil {
 				return e, err
 			}

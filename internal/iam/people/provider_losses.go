@@ -15,9 +15,9 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// What a member can lose by a change of their provider.
+// The kinds of loss that a change of their provider can cause for a member.
 const (
-	LosesSessions   = "sessions"   // they sign in again, and what runs on their rights goes on
+	LosesSessions   = "sessions"   // they must sign in again, but their belongings keep running
 	LosesRole       = "role"       // they get a lower one
 	LosesUntilLogin = "lapses"     // all access, until the provider vouches for them again
 	LosesAccess     = "access"     // the same, and their groups will not let them in
@@ -28,7 +28,7 @@ const (
 // namedThings is how many of one member's things a Loss names. It counts the rest.
 const namedThings = 20
 
-// A Loss is what a change of a sign-in provider takes from one of its members.
+// A Loss is the access that one member loses through a change of their sign-in provider.
 type Loss struct {
 	Member records.Member
 	Kind   string
@@ -40,7 +40,7 @@ type Loss struct {
 	providerRole string // the one that their groups stand for afterwards, with LosesRole
 }
 
-// String says it in a sentence.
+// String describes the loss in a sentence.
 func (l Loss) String() string {
 	var text string
 	switch l.Kind {
@@ -71,7 +71,7 @@ func (l Loss) String() string {
 	return text
 }
 
-// restriction names what members.IsRestricted finds.
+// restriction names the restriction that members.IsRestricted finds.
 func restriction(m records.Member) string {
 	switch {
 	case m.Disabled || m.AccountDisabled:
@@ -124,9 +124,9 @@ func (r *Service) lossesByChange(ctx context.Context, tx *store.Tx, old, p SignI
 	return losses, nil
 }
 
-// lossOf returns what one member loses, which has no Kind if that is nothing.
+// lossOf returns the loss of one member. Its Kind is empty if the member loses nothing.
 func (r *Service) lossOf(ctx context.Context, tx *store.Tx, old, p SignInProvider, m records.Member) (Loss, error) {
-	if p.Disabled || p.Issuer != old.Issuer || p.GroupsClaim != old.GroupsClaim { // what was said of them no longer counts
+	if p.Disabled || p.Issuer != old.Issuer || p.GroupsClaim != old.GroupsClaim { // the provider's earlier claims no longer count
 		return Loss{Member: m, Kind: LosesUntilLogin}, nil
 	}
 	loss, err := lossByMapping(ctx, tx, old, p, m)
@@ -150,8 +150,8 @@ func losesFactors(old, p SignInProvider) bool {
 	return slices.ContainsFunc(old.SecondFactor, func(method string) bool { return !slices.Contains(p.SecondFactor, method) })
 }
 
-// lossByMapping returns what m loses by other roles for groups. A higher role waits for their next sign-in, since they
-// may have left the group meanwhile.
+// lossByMapping returns m's loss from a changed mapping of groups to roles. A higher role is given only at their
+// next sign-in, since they may have left the group meanwhile.
 func lossByMapping(ctx context.Context, tx *store.Tx, old, p SignInProvider, m records.Member) (Loss, error) {
 	loss := Loss{Member: m}
 	if slices.Equal(old.Roles, p.Roles) {
@@ -235,7 +235,7 @@ func lossesByDeletion(ctx context.Context, tx *store.Tx, p SignInProvider) ([]Lo
 	return losses, nil
 }
 
-// applyLosses takes from the members of a provider what its change from old to p takes.
+// applyLosses applies the losses that a provider's change from old to p causes for its members.
 func (r *Service) applyLosses(ctx context.Context, tx *store.Tx, old, p SignInProvider, losses []Loss, e *iam.Effect) error {
 	if old.uid == "" || old.same(p) {
 		return nil
@@ -283,7 +283,7 @@ func peopleIn(losses []Loss) []string {
 	return people
 }
 
-// describe completes losses for a, who holds h. It leaves out those that nobody would notice.
+// describe completes the losses for the actor, whose rights are h. It leaves out losses that nobody would notice.
 func (r *Service) describe(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.Holder, losses []Loss) ([]Loss, error) {
 	if len(losses) == 0 {
 		return nil, nil
@@ -324,7 +324,7 @@ func (r *Service) describe(ctx context.Context, tx *store.Tx, a iam.Actor, h rba
 	return shown, nil
 }
 
-// report puts losses on the audit record of their change, and warns a of them.
+// report adds the losses to the audit record of the change, and warns the actor of them.
 func (r *Service) report(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.Holder, losses []Loss, e *iam.Effect) error {
 	counts := map[string]int{}
 	for _, loss := range losses {

@@ -38,7 +38,7 @@ func (r *Service) RemovedMembers(ctx context.Context, a iam.Actor, org auth.OrgI
 }
 
 // Readmit lets a removed member, named by id or address, come back through single sign-on. They may then get any
-// role that a provider gives, so a must have all of those.
+// role that a provider gives, so the actor must have the rights of all those roles.
 func (r *Service) Readmit(ctx context.Context, a iam.Actor, org auth.OrgID, who string) error {
 	ctx, h, err := r.access.Permit(ctx, a, org, rbac.MemberWrite, rbac.WholeOrg)
 	if err != nil {

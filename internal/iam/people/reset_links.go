@@ -34,8 +34,8 @@ func (s ResetScope) String() string {
 
 // A ResetLink lets whoever has its code reset a person's password or second factor, once.
 //
-// Its issuer sees the code, and can therefore take the account over. So an organisation's administrator gets
-// one only for an account that gives them nothing new. That is checked again when the link is used.
+// Its issuer sees the code, and can therefore take the account over. So an organisation's administrator gets a
+// link only for an account that would give them no new rights. That is checked again when the link is used.
 type ResetLink struct {
 	ResetScope
 	ID      string

@@ -18,7 +18,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// errReachesBeyond does not say how, because that concerns other tenants.
+// errReachesBeyond gives no details, because they concern other tenants.
 var errReachesBeyond = errs.E(errs.Denied,
 	"this account reaches beyond your organisation; the server's administrator can reset it with keepmq person reset")
 
@@ -90,9 +90,9 @@ func (r *Service) checkIssuer(ctx context.Context, tx *store.Tx, l ResetLink) er
 	return err
 }
 
-// reachesBeyond reports whether p's account leads to anything outside org: the server's administration, or an
-// organisation that p belongs to, has belonged to, owns a key in, has support access to or is invited to.
-// A former organisation counts because what p made there may still run, and p's export shows what they did there.
+// reachesBeyond reports whether p's account gives access to anything outside org: the server's administration, or an
+// organisation that p belongs to, has belonged to, owns a key in, has support access to or is invited to. A former
+// organisation counts because things that p created there may still run, and p's export shows what they did there.
 func (r *Service) reachesBeyond(ctx context.Context, tx *store.Tx, p records.Person, org auth.OrgID) (bool, error) {
 	if p.Admin {
 		return true, nil
@@ -157,8 +157,8 @@ func checkNoOrgReset(ctx context.Context, tx *store.Tx, person string) error {
 		"first have your colleague use a link from: keepmq person reset %s --password --second-factor", at.UTC().Format(time.DateOnly), person)
 }
 
-// secureAfterOrgReset is for a, who is joining an organisation. If an organisation's administrator has reset
-// the account, a session of theirs must not reach the new organisation, so only the one that had the invitation stays.
+// secureAfterOrgReset runs when the actor joins an organisation. If an organisation's administrator has reset the account,
+// that administrator's sessions must not reach the new organisation. So only the session that had the invitation stays.
 func (r *Service) secureAfterOrgReset(ctx context.Context, tx *store.Tx, a iam.Actor, e *iam.Effect) error {
 	at, err := records.ReadOrgReset(ctx, tx, a.Principal.ID)
 	if err != nil || at.IsZero() {

@@ -28,7 +28,7 @@ type ResetForm struct {
 	NeedsCode  bool   // of a second factor
 }
 
-// CheckReset returns the form for a link that was e-mailed or that an administrator issued. It uses nothing up.
+// CheckReset returns the form for a link that was e-mailed or that an administrator issued. It does not consume the link.
 func (r *Service) CheckReset(ctx context.Context, link secret.String) (ResetForm, error) {
 	x, err := r.viewIssuedReset(ctx, link)
 	if err == nil {
@@ -79,7 +79,7 @@ func (r *Service) readIssuedReset(ctx context.Context, tx *store.Tx, code secret
 	return x, err
 }
 
-// check reports what is missing from in, or too much.
+// check reports the missing and the superfluous fields of the request.
 func (x issuedReset) check(in Reset) error {
 	if !x.Password {
 		if in.Password.Reveal() != "" {

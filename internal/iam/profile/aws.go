@@ -15,8 +15,8 @@ var (
 	noShadows  = []auth.Rule{{Action: auth.Publish, Filter: allShadows, Deny: true}, {Action: auth.Receive, Filter: allShadows, Deny: true}}
 )
 
-// IsBackend reports whether a client may use the shadows of things that it does not speak for, as far
-// as its grant allows their topics. A credential of devices never may, however wide its rules are.
+// IsBackend reports whether a client may use the shadows of things that it does not act for, as far as its grant
+// allows their topics. A device's credential never may, however wide its rules are.
 func (id Identity) IsBackend() bool {
 	if len(id.Topics.ShadowTypes()) == 0 {
 		return false
@@ -44,7 +44,7 @@ func (id Identity) withoutSharedShadows() Identity {
 	return id
 }
 
-// serveAWS limits a client to what its organisation serves below $aws/, and has the server see its requests.
+// serveAWS limits a client to the topics that its organisation serves below $aws/, and passes the client's requests to the server.
 func (id Identity) serveAWS(spec *auth.Spec) {
 	spec.AWS = id.Topics.AWS()
 	if spec.AWS == nil || !spec.AWS.Things {
@@ -54,7 +54,7 @@ func (id Identity) serveAWS(spec *auth.Spec) {
 	spec.Guarded = slices.Concat(spec.Guarded, awsThings)
 }
 
-// awsRules returns what permissions for the whole organisation allow below $aws/. A shadow takes the same as in the API.
+// awsRules returns the rules below $aws/ for permissions in the whole organisation. A shadow needs the same permissions as in the API.
 func (id Identity) awsRules(set rbac.Set) []auth.Rule {
 	if id.Topics.AWS() == nil {
 		return nil

@@ -22,10 +22,9 @@ func (id Identity) ownTopics(devices ...string) (rules []auth.Rule, confined boo
 	return rules, confined
 }
 
-// shadows returns the rules for the shadows of some devices, given as "type:id". They go before all
-// others, so that a rule can deny them. It also returns the topics on which the server takes what
-// devices say: replies to commands, and reports. Among them are
-// those on which only the server may publish.
+// shadows returns the rules for the shadows of some devices, given as "type:id". These rules come before all
+// others, so that another rule can deny their topics. It also returns the topics on which the server accepts
+// messages from devices (replies to commands, and reports), including those on which only the server may publish.
 func (id Identity) shadows(devices ...string) (rules []auth.Rule, guarded []topic.Filter) {
 	guarded = slices.Concat(id.Topics.ReplyFilters(), id.Topics.StateFilters())
 	for _, name := range devices {
@@ -35,8 +34,8 @@ func (id Identity) shadows(devices ...string) (rules []auth.Rule, guarded []topi
 	return rules, guarded
 }
 
-// confineUser returns what a user's rules allow within the topics of its own devices, if
-// their type confines them. It never allows more than rules do.
+// confineUser limits a user's rules to the topics of its own devices, if their type confines them. The result
+// never allows more than the given rules do.
 func (id Identity) confineUser(rules []auth.Rule) []auth.Rule {
 	own, confined := id.ownTopics(id.OwnDevices...)
 	if !confined {
@@ -87,7 +86,7 @@ func mappedDevice(spec *auth.Spec, id Identity, b *builder) error {
 	return nil
 }
 
-// whyMapped says where a rule comes from that a mapping has shaped, or returns "".
+// whyMapped explains the origin of a rule that results from a mapping, or returns "".
 func whyMapped(id Identity, r auth.Rule) string {
 	devices := id.OwnDevices
 	if id.Ref.Principal.Kind != auth.User && !id.OfLoginService {

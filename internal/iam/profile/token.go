@@ -25,7 +25,7 @@ const maxIntersection = 4096
 var errTooManyRules = errs.E(errs.Denied,
 	"the token's topics combine with the client's and the issuer's rules to more than %d rules; use fewer", maxIntersection)
 
-// templateName returns what %u stands for in the rules of an issuer and in its claims.
+// templateName returns the text that replaces %u in the rules of an issuer and in its claims.
 func templateName(p auth.Principal) string {
 	if p.Kind == auth.Device || p.Kind == auth.Gateway || p.Kind == auth.External {
 		_, name, _ := strings.Cut(p.ID, ":")
@@ -42,7 +42,7 @@ func (id Identity) expandForToken(rules []auth.Rule) ([]auth.Rule, error) {
 	return expand(with, name)
 }
 
-// limitByToken returns what rules allow within the limits of id's token.
+// limitByToken narrows rules to the limits of id's token.
 func (id Identity) limitByToken(rules []auth.Rule) ([]auth.Rule, error) {
 	if id.Token == nil {
 		return rules, nil

@@ -7,11 +7,10 @@ type Scope interface{ isScope() }
 type fixedScope uint8
 
 const (
-	// WholeOrg refuses a limited caller. It is for what concerns all devices, or cannot be told
-	// apart by device.
+	// WholeOrg refuses a limited caller. It is for operations that concern all devices, or that cannot be separated by device.
 	WholeOrg fixedScope = iota
-	// Shared is for what all groups have in common and names no device, such as types and roles.
-	// A limited caller may read it, and never change it.
+	// Shared is for resources that all groups have in common and that name no device, such as types and roles. A
+	// limited caller may read them, but never change them.
 	Shared
 	// SomeDevices admits a limited caller. Whatever then reads or changes a device must check
 	// that the caller reaches it.

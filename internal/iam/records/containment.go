@@ -40,7 +40,7 @@ func DropWithdrawnTokens(ctx context.Context, tx *store.Tx, org auth.OrgID, inci
 	return store.Exec(ctx, tx, `DELETE FROM withdrawn_token WHERE org = $1 AND incident = $2`, org, incident)
 }
 
-// EndEnrolments makes sure that no enrolment token so far gets a device a certificate.
+// EndEnrolments invalidates all enrolment tokens issued so far, so that none of them gets a device a certificate.
 func EndEnrolments(ctx context.Context, tx *store.Tx, org auth.OrgID, d DeviceName) error {
 	for _, q := range []string{
 		`DELETE FROM enrolment WHERE org = $1 AND type = $2 AND device = $3`,

@@ -14,8 +14,8 @@ const (
 	maxRange   = 16_000
 )
 
-// A DeviceRange is consecutive devices of an organisation, by type and ID. A query that may have to look at the whole
-// fleet takes a transaction for each range, so that a revocation never waits long for a connection to the database.
+// A DeviceRange is a run of consecutive devices of an organisation, by type and ID. A query that may have to read the
+// whole fleet uses one transaction for each range, so that a revocation never waits long for a connection to the database.
 type DeviceRange struct {
 	After DeviceName
 	Last  DeviceName // zero: up to the last device

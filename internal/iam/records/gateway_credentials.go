@@ -20,7 +20,7 @@ import (
 // For example, north rotates the token of its hub, and the owner later gives a pump behind it to south. The hub
 // stops acting for that pump at once. It acts for it again when the owner has replaced north's token.
 
-// maxLimitedCredentials bounds those of one gateway, because each is checked for each of its devices.
+// maxLimitedCredentials bounds the limited credentials of one gateway, because each is checked for each of the gateway's devices.
 const maxLimitedCredentials = 100
 
 // CutOffFromGateway is the condition that a limited credential keeps the gateway of the device d from acting for it.
@@ -87,7 +87,7 @@ func PruneLimitedCredentials(ctx context.Context, tx *store.Tx, org auth.OrgID, 
 	return GatewayPrincipals(org, names), errs.While("delete ended credentials", err)
 }
 
-// GatewayPrincipals returns who some gateways are when they connect.
+// GatewayPrincipals returns the principals with which the gateways connect.
 func GatewayPrincipals(org auth.OrgID, gateways []DeviceName) []auth.Principal {
 	var all []auth.Principal
 	for _, name := range gateways {

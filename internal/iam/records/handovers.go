@@ -18,8 +18,8 @@ const (
 	SideStayed = "stayed"
 )
 
-// A Handover says that a device went to another customer. It is stored as a tombstone whose id is reused at once, so whatever
-// keeps a deleted device's messages from its successor does that here too. Its times are Unix milliseconds.
+// A Handover says that a device went to another customer. It is stored as a tombstone whose id is reused at once, so the
+// code that hides a deleted device's messages from its successor works for hand-overs too. Its times are Unix milliseconds.
 type Handover struct {
 	Source string // TYPE:ID
 	Date   int64  // readings and alarms belong to the next customer from then on
@@ -31,13 +31,13 @@ type Handover struct {
 	Stayed []string // those that had the device before and after, such as a building's
 }
 
-// Reused returns from when on messages that arrive are the next customer's, as Tombstone.Reused does.
+// Reused returns the time from which arriving messages belong to the next customer, like Tombstone.Reused.
 func (h Handover) Reused() int64 { return h.Made + 1 }
 
 // Concerns reports whether a group gave or got the device.
 func (h Handover) Concerns(group string) bool { return h.To == group || slices.Contains(h.From, group) }
 
-// ReadHandovers reads those of the organisation $1, by device and date. rest is further conditions for their tombstones t.
+// ReadHandovers reads the hand-overs of the organisation $1, by device and date. rest has further conditions on their tombstones t.
 func ReadHandovers(ctx context.Context, tx *store.Tx, rest string, args ...any) (all []Handover, _ error) {
 	query := `SELECT t.source, t.handed_at, t.deleted_at, COALESCE(g.group_id, ''), COALESCE(g.side, '') FROM device_tombstone t
 		LEFT JOIN handover_group g ON g.org = t.org AND g.source = t.source AND g.made_at = t.deleted_at
@@ -65,12 +65,12 @@ func ReadHandovers(ctx context.Context, tx *store.Tx, rest string, args ...any) 
 	return all, errs.While("read hand-overs", err)
 }
 
-// HandoversOf reads those of a TYPE:ID, oldest first.
+// HandoversOf reads the hand-overs of a TYPE:ID, oldest first.
 func HandoversOf(ctx context.Context, tx *store.Tx, org auth.OrgID, source string) ([]Handover, error) {
 	return ReadHandovers(ctx, tx, `AND t.source = $2`, org, source)
 }
 
-// HandedOverBy selects the type and device of those that some groups of the organisation $1 have handed over.
+// HandedOverBy selects the columns type and device for the devices that some groups of the organisation $1 have handed over.
 func HandedOverBy(q *iam.Statement, groups []string) string {
 	return `SELECT type, device FROM handover_group WHERE org = $1 AND side = '` + SideFrom + `' AND ` + q.In("group_id", groups)
 }

@@ -16,7 +16,7 @@ func NoInvitation(id string) error {
 	return errs.E(errs.NotFound, "invitation %q not found", iam.Clip(id))
 }
 
-// WithdrawInvitationsToGroup deletes the invitations to a group that the change e deletes, so that they open no later one of its name.
+// WithdrawInvitationsToGroup deletes the invitations to a group that the change e deletes, so that they give no access to a later group of that name.
 func WithdrawInvitationsToGroup(ctx context.Context, tx *store.Tx, group string, e *iam.Effect) error {
 	return withdrawInvitations(ctx, tx, "group_ids", group, e)
 }
@@ -50,7 +50,7 @@ func InvitedHash(tx *store.Tx, email string) string {
 }
 
 // WithdrawInvitationsOfPerson deletes the spare invitations of a member whom the change e removes, who could
-// otherwise join again. With a maker, it deletes only that one's.
+// otherwise join again. If a maker is given, it deletes only that maker's invitations.
 func WithdrawInvitationsOfPerson(ctx context.Context, tx *store.Tx, person, maker string, e *iam.Effect) error {
 	return withdrawSpares(ctx, tx, person, e, func(i spare) bool { return maker == "" || i.maker == maker })
 }

@@ -42,8 +42,8 @@ func IsLoginClient(ctx context.Context, tx *store.Tx, org auth.OrgID, name strin
 // OpenToLoginService reports whether a login service may decide about a name: the organisation is enabled,
 // and the name is neither an MQTT user's nor that of a device with a credential.
 //
-// A device that a mapping has registered has none until it is given a token or a certificate. Otherwise a
-// client's first message would end its logins. Earlier releases did not mark such devices, but only they have a user as maker.
+// A device that a mapping has registered has no credential until it is given a token or a certificate. Otherwise a client's first
+// message would end its logins. Earlier releases did not mark such devices, but they are the only devices whose maker is a user.
 func OpenToLoginService(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (bool, error) {
 	const withCredential = ` AND (d.token_version > 1 OR NOT (d.sighted OR d.maker_kind = $5)
 		OR EXISTS (SELECT 1 FROM device_certificate WHERE org = $1 AND type = d.type AND device = d.id)

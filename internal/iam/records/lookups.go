@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// These answer the questions of other areas inside their own transactions.
+// These functions answer the queries of other areas, inside those areas' own transactions.
 
 func exists(ctx context.Context, tx *store.Tx, query string, args ...any) (bool, error) {
 	return store.Value[bool](ctx, tx, `SELECT EXISTS (`+query+`)`, args...)

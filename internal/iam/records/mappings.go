@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// MappingText returns how a mapping is stored. Without one that is empty.
+// MappingText returns the stored form of a mapping, or "" for nil.
 func MappingText(m *mapping.Mapping) string {
 	if m == nil {
 		return ""

@@ -38,9 +38,9 @@ func MemberWithConfirmedEmail(ctx context.Context, tx *store.Tx, org auth.OrgID,
 	return found[0], nil
 }
 
-// FindMember returns the id of the member on the side whom an address names. That is an address that they have confirmed,
-// were invited at, or that their provider has verified. Anybody can claim any other, so the address that they merely
-// sign in with counts only if the organisation knows of none.
+// FindMember returns the id of the member on the side who has an address. The address must be one that the
+// member has confirmed, was invited at, or that their provider has verified. Anybody can claim any other
+// address, so a mere sign-in address counts only if the organisation knows of no such address.
 func (s Side) FindMember(ctx context.Context, tx *store.Tx, email string) (string, error) {
 	email = strings.ToLower(strings.TrimSpace(email))
 	q := iam.Statement{Args: []any{s.org, InvitedHash(tx, email), sealed.PersonEmail.Hash(tx, email), email}}

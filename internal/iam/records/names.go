@@ -19,9 +19,8 @@ func ReadDefaultOrg(ctx context.Context, tx *store.Tx) (auth.OrgID, error) {
 	return found[0], nil
 }
 
-// Named returns who a name stands for in an organisation: the MQTT user with that name, or
-// else up to two devices that have it as ID or TYPE:ID. It runs the same queries in every
-// case, so that its cost does not tell which names exist.
+// Named returns the clients that a name stands for in an organisation: the MQTT user with that name, or else up to two devices
+// that have it as ID or TYPE:ID. It runs the same queries in every case, so that its timing does not reveal which names exist.
 func Named(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) ([]auth.Principal, error) {
 	isUser, err := UserExists(ctx, tx, org, name)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A Lapse is why something that runs on its owner's rights has stopped. The empty Lapse is none.
+// A Lapse is the reason why something that runs on its owner's rights has stopped. The empty Lapse means that it has not.
 type Lapse string
 
 // The lapses. Their values are part of the API.
@@ -43,7 +43,7 @@ var lapseTexts = map[Lapse]struct{ cause, remedy string }{
 // Cause says what has happened, in words that name nobody.
 func (l Lapse) Cause() string { return lapseTexts[l].cause }
 
-// Explain returns the cause and its remedy, or "" for none. otherwise is a remedy that does without the owner.
+// Explain returns the cause and its remedy, or "" for no lapse. The parameter otherwise is a remedy that does not need the owner.
 func (l Lapse) Explain(otherwise string) string {
 	text := lapseTexts[l]
 	switch {
@@ -152,8 +152,8 @@ func memberStanding(ctx context.Context, tx *store.Tx, org auth.OrgID, person st
 	return s, nil
 }
 
-// JoinedAfter reports whether owner is a person whose present membership began after t. What they set up
-// at t is then left from an earlier membership, which earlier releases did not clear away.
+// JoinedAfter reports whether owner is a person whose present membership began after t. If so, anything that
+// they set up at t is a leftover of an earlier membership, which earlier releases did not remove.
 func JoinedAfter(ctx context.Context, from store.Viewer, org auth.OrgID, owner auth.Principal, t time.Time) (bool, error) {
 	if owner.Kind != auth.Person {
 		return false, nil
@@ -163,8 +163,8 @@ func JoinedAfter(ctx context.Context, from store.Viewer, org auth.OrgID, owner a
 	return later, errs.While("read a membership's start", err)
 }
 
-// Widest returns the most of held that one key can have. Teams may give different permissions in different
-// groups, and a key has one set of permissions for one list of groups.
+// Widest returns the largest part of held that one key can have. Teams may give different permissions in
+// different groups, but a key has one set of permissions for one list of groups.
 func Widest(held rbac.Held) rbac.Rights {
 	scopes := []rbac.Rights{{}} // from wide to narrow
 	var groups []string

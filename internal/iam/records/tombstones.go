@@ -10,14 +10,14 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A Tombstone is what the registry keeps of a deleted device. Its times are Unix milliseconds.
+// A Tombstone is the registry's record of a deleted device. Its times are Unix milliseconds.
 type Tombstone struct {
 	Source  string // TYPE:ID
 	Deleted int64
 	Reused  int64 // what arrives from then on belongs to the next device with the id; 0: there is none
 	Erased  bool
 	Pending int64 // changes that the message store and the history have yet to follow
-	// HandedOver, unless 0, makes it that of a Handover with this date.
+	// HandedOver, unless 0, makes this the tombstone of a Handover with this date.
 	HandedOver int64 `cbor:",omitempty"`
 }
 
@@ -34,8 +34,8 @@ func (t Tombstone) Name() string {
 	return t.FormerName()
 }
 
-// Covers reports whether something that arrived at a time is too early for the next device.
-// A reuse in the future means that the clock was set back, and must not cost that device its data.
+// Covers reports whether data that arrived at the given time is too early to belong to the next device. A reuse
+// in the future means that the clock was set back, and the next device must not lose data because of that.
 func (t Tombstone) Covers(arrived int64) bool {
 	return t.Reused == 0 || arrived < t.Reused && t.Reused <= time.Now().UnixMilli()+1
 }
@@ -43,7 +43,7 @@ func (t Tombstone) Covers(arrived int64) bool {
 // A Lineage is the deleted devices that had one id, oldest first.
 type Lineage []Tombstone
 
-// At returns the deleted device that something belongs to which arrived at a time.
+// At returns the deleted device that owns the data which arrived at the given time.
 func (l Lineage) At(arrived int64) (Tombstone, bool) {
 	for _, t := range l {
 		if t.Covers(arrived) {
@@ -71,7 +71,7 @@ func (l Lineage) Last() Tombstone {
 	return l[len(l)-1]
 }
 
-// ReadTombstones reads those of the organisation $1. rest follows that condition.
+// ReadTombstones reads the tombstones of the organisation $1. rest is appended to that condition.
 func ReadTombstones(ctx context.Context, tx *store.Tx, rest string, args ...any) ([]Tombstone, error) {
 	const q = `SELECT source, deleted_at, reused_at, erased_at > 0, pending, handed_at FROM device_tombstone WHERE org = $1 `
 	fields := func(t *Tombstone) []any {
@@ -95,7 +95,7 @@ func ReusedAfter(ctx context.Context, tx *store.Tx, org auth.OrgID, after int64)
 	return reusedAfter(ctx, tx, org, after, OnlyDeletions)
 }
 
-// ReusedOrHandedOverAfter is ReusedAfter for stores that cannot tell later which customer an event was of.
+// ReusedOrHandedOverAfter is ReusedAfter for stores that cannot determine later which customer an event belonged to.
 func ReusedOrHandedOverAfter(ctx context.Context, tx *store.Tx, org auth.OrgID, after int64) (map[string]int64, error) {
 	return reusedAfter(ctx, tx, org, after, "")
 }

@@ -43,7 +43,7 @@ var (
 	errSetup   = errors.New("the leader has another release, limits, mqtt.quickstart or country database")
 )
 
-// A Config is what a Checker works with. Only Country may be nil.
+// A Config holds the dependencies of a Checker. Only Country may be nil.
 type Config struct {
 	Master *keyring.Master
 	Setup  string // as in rightslog.New

@@ -89,7 +89,7 @@ func (l literal) equals(value string) bool {
 	return ok && order == 0
 }
 
-// order says whether a value comes before or after l. A missing value does neither.
+// order says whether a value comes before or after l. A missing value is not ordered.
 func (l literal) order(value string, isVersion bool) (order int, ok bool) {
 	switch {
 	case value == "":
@@ -131,7 +131,7 @@ func compareVersions(a, b string) int {
 	return natural.Compare(previewA, previewB)
 }
 
-// splitVersion drops what does not order versions: a leading v, trailing zeros and a +build.
+// splitVersion drops the parts that do not affect the order of versions: a leading v, trailing zeros and a +build.
 func splitVersion(version string) (release, preview string) {
 	version, _, _ = strings.Cut(strings.TrimLeft(version, "vV"), "+")
 	release, preview, _ = strings.Cut(version, "-")

@@ -8,7 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
-// A Device is what a condition looks at. It is not safe for concurrent use.
+// A Device has the fields that a condition can test. It is not safe for concurrent use.
 type Device struct {
 	records.DeviceName
 	Gateway  string // as TYPE:ID
@@ -18,7 +18,7 @@ type Device struct {
 	LastSeen int64  // in Unix microseconds, or SeenNow; 0: never
 }
 
-// DeviceOf returns what a condition sees of a stored device.
+// DeviceOf converts a stored device for use in conditions.
 func DeviceOf(d records.Device) *Device {
 	device := &Device{DeviceName: records.DeviceName{Type: d.Type, ID: d.ID}, Gateway: d.Gateway, Disabled: d.Disabled}
 	device.Info = d.Info.Text()

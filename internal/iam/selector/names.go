@@ -37,7 +37,7 @@ func (p *parser) noteName(f field, value string) {
 	}
 }
 
-// noteKey records what any comparison may have: a key of the metadata, and an empty value.
+// noteKey records the names that any comparison may contain: a key of the metadata, and an empty value.
 func (p *parser) noteKey(f field, value string) {
 	if f.name == "metadata" {
 		p.note(Name{Field: f.name, Text: f.key(), Negated: p.negated, path: f.path})

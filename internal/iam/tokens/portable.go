@@ -11,11 +11,11 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth/sasl"
 )
 
-// A Portable is what another server needs to check one token. It has no key that serves
-// for any other. Guesses can be tested against it, so it must only leave a server encrypted.
+// A Portable has the data that another server needs to check one token. It has no key that works for any other
+// token. Guesses can be tested against it, so it must be encrypted before it leaves a server.
 type Portable struct {
-	// Key and MAC are the hash, with the key of this token alone. A hash of format 1 has
-	// no such key, and stays behind: Scram then checks the password too.
+	// Key and MAC form the hash, with a key for this token alone. A hash of format 1 has no such key, and is not
+	// exported; Scram is then also used to check the password.
 	Key []byte `json:"key,omitempty"`
 	MAC []byte `json:"mac,omitempty"`
 
@@ -54,8 +54,8 @@ func (r *Maker) Check(owner auth.Principal, stored []byte, token secret.String) 
 	return err == nil && hmac.Equal(got.Stored[:], want.Stored[:])
 }
 
-// NeedsRehash reports whether a hash should be made again once its token is at hand: because it
-// cannot move to another server, or came from one and is slow to check.
+// NeedsRehash reports whether a hash should be computed again when its token is next presented. That is so if
+// the hash cannot move to another server, or came from one and is slow to check.
 func NeedsRehash(hash, scram []byte) bool {
 	return hasFormat(hash, hashMoved) || hasFormat(hash, hashFormat1) && len(scram) == 0
 }
@@ -96,7 +96,7 @@ func (r *Maker) Export(owner auth.Principal, hash, scram []byte) (*Portable, err
 	return &p, nil
 }
 
-// Import returns what is stored for a token from Export. For nil, that is nothing.
+// Import returns the values to store for a token from Export. For a nil token, they are empty.
 func (r *Maker) Import(owner auth.Principal, p *Portable) (hash, scram []byte, err error) {
 	if p == nil {
 		return nil, nil, nil

@@ -40,8 +40,8 @@ func (r *Maker) OpenKeys(owner string, sealed []byte) (k sasl.Keys, salt []byte,
 	return parseKeys(plain)
 }
 
-// KeepSalt returns the SCRAM keys to store for f, whose owner has the sealed keys before. A client is told
-// its salt before it says which of two tokens it has, so the salt of another server outlasts rotations.
+// KeepSalt returns the SCRAM keys to store for f; before has the owner's previous sealed keys. A client gets its
+// salt before it shows which of two tokens it has, so the salt from another server is kept across rotations.
 func (r *Maker) KeepSalt(owner auth.Principal, before []byte, f Fresh) ([]byte, error) {
 	_, salt, err := r.OpenKeys(ScramOwner(owner), before)
 	if err != nil || salt == nil || f.Scram == nil {

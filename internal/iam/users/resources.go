@@ -26,7 +26,7 @@ var Resources = []resource.Resource{{
 	Import: []resource.Step{
 		{Part: "users", Phase: resource.Accounts, Label: "MQTT users", Name: "{name}", Creates: true, Parallel: true, Anonymous: true,
 			Apply: importUser},
-		// A new user without rules may use every topic, if the organisation has none either. This one could use none.
+		// A new user without rules may use every topic, if the organisation has no rules either. This user could use no topic.
 		{Part: "users", Phase: resource.Accounts, Label: resource.Uncounted, Name: "{name}", Parallel: true, Anonymous: true, Restricts: true,
 			When:  func(user resource.Object) bool { return !user.Has("rules") && !user.Has("role") },
 			Apply: resource.Restrict("/users/{name}", "rules", []resource.Object{})},

@@ -44,8 +44,8 @@ func (r *Service) absentGrant(ctx context.Context, id engine.SessionID) (*auth.G
 	return r.grantAnywhere(ctx, account, auth.Ref{Principal: id.Owner, Client: client})
 }
 
-// isBarred reports whether an error of absentGrant says that the owner may not connect. A check that
-// could not be made must not pass for that, or the session would miss messages.
+// isBarred reports whether an error of absentGrant says that the owner may not connect. A check that could not
+// be made must not count as a refusal, or the session would miss messages.
 func isBarred(err error) bool {
 	for _, refusal := range []error{refusals.ErrDisabled, refusals.ErrNoRights, refusals.ErrEnded, refusals.ErrNobody, refusals.ErrNotAnonymous} {
 		if errors.Is(err, refusal) {

@@ -12,8 +12,8 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// ApplicationActor returns the actor that an API key and its token stand for,
-// for a face that gets them with every request.
+// ApplicationActor returns the actor that an API key and its token stand for. It is for an interface that
+// receives both with every request.
 func (r *Service) ApplicationActor(ctx context.Context, key string, token secret.String, address string) (iam.Actor, error) {
 	a, _, err := r.byKey(ctx, key, token, address)
 	if err != nil {
@@ -22,10 +22,10 @@ func (r *Service) ApplicationActor(ctx context.Context, key string, token secret
 	return iam.Actor{Principal: a.Principal, Address: address}, nil
 }
 
-// byKey returns the account of an API key, and what its token is.
+// byKey returns the account of an API key, and the result of checking its token.
 func (r *Service) byKey(ctx context.Context, key string, token secret.String, address string) (*access.Account, access.Accepted, error) {
 	p := auth.Principal{Kind: auth.Application, ID: key}
-	p.Org, _ = applications.OrgOfKey(key) // of a malformed key there is no account
+	p.Org, _ = applications.OrgOfKey(key) // a malformed key has no account
 	var with access.Accepted
 	a, err := r.access.Account(ctx, p, func(a *access.Account) (ok bool) {
 		with, ok = credentials.ByToken(r.credentials, a, token)

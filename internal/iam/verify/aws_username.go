@@ -7,7 +7,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// withoutSDKVersion returns the user name without what AWS's SDKs append to it, such as
+// withoutSDKVersion returns the user name without the suffix that AWS's SDKs append, such as
 // "?SDK=JavaScript&Version=2.2.16". An MQTT user who really has such a name keeps it.
 func (r *Service) withoutSDKVersion(ctx context.Context, c auth.Credentials) string {
 	name, _, found := strings.Cut(c.Username, "?SDK=")

@@ -11,9 +11,8 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// ExpectedGrant returns the grant that a client would get if it connected now, or nil if it would be
-// refused. It is a prediction: a signed token or a network rule may change that. It lets nobody in,
-// and the caller checks who may know.
+// ExpectedGrant returns the grant that a client would get if it connected now, or nil if it would be refused. It is a prediction:
+// a signed token or a network rule may change the result. It admits nobody, and the caller must check who may see the result.
 func (r *Service) ExpectedGrant(ctx context.Context, who auth.Principal, client string) (*auth.Grant, error) {
 	ctx = iam.ForOrg(ctx, who.Org)
 	acc, err := r.someone(ctx, who)
@@ -30,7 +29,7 @@ func (r *Service) ExpectedGrant(ctx context.Context, who auth.Principal, client 
 	return grant, nil
 }
 
-// grantAnywhere returns an account's grant without asking from where, and with what, it would connect.
+// grantAnywhere returns an account's grant regardless of the address and the credential with which it would connect.
 func (r *Service) grantAnywhere(ctx context.Context, acc *access.Account, ref auth.Ref) (*auth.Grant, error) {
 	locked := acc.Lockable(ref)
 	locked.Anywhere = true
@@ -53,7 +52,7 @@ type RuleForecast struct {
 	anyClient bool
 }
 
-// ForecastRules checks the rules, and that a may read those that they are combined with.
+// ForecastRules checks the rules, and checks that the actor may read the existing rules that they are combined with.
 func (r *Service) ForecastRules(ctx context.Context, a iam.Actor, org auth.OrgID, rules []records.Rule, anyClient bool) (RuleForecast, error) {
 	for _, needed := range []rbac.Permission{rbac.RuleRead, rbac.UserRead} {
 		if err := r.access.May(ctx, a, org, needed, rbac.WholeOrg); err != nil {

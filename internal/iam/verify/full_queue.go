@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 )
 
-// NoteFullQueue lists a publisher among the refusals, whose messages another session's full queue has refused.
+// NoteFullQueue adds a publisher to the list of refusals, because another session's full queue has refused its messages.
 func (r *Service) NoteFullQueue(e quota.Event) {
 	reason := fmt.Sprintf("the queue of a receiver is full (%s is %d), and its client.queue_full is refuse", e.Limit, e.Value)
 	if e.Limit.OfOrg() {

@@ -14,9 +14,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// identify decides who the name of a claim stands for in its organisation: the MQTT user,
-// or else a device. It checks no proof. A name that nobody has stays that of a user, unless
-// the authority of its certificate registers devices.
+// identify decides whom the name of a claim stands for in its organisation: the MQTT user, or else a device. It checks no
+// proof. An unknown name is treated as a user's name, unless the authority of the client's certificate registers devices.
 func (r *Service) identify(ctx context.Context, cl records.Claim) (records.Claim, error) {
 	if cl.Name == "" {
 		return cl, nil
@@ -60,9 +59,8 @@ func (r *Service) identify(ctx context.Context, cl records.Claim) (records.Claim
 	return cl, nil
 }
 
-// refuseClaim is refuseFrom for a claim that identify has seen. A device's refusal is kept
-// under the device, but the answer has the number of the name that was sent: otherwise the
-// number would tell a stranger that the device exists.
+// refuseClaim is refuseFrom for a claim that identify has seen. A device's refusal is recorded under the device, but the
+// answer has the number for the name that was sent. Otherwise the number would reveal to a stranger that the device exists.
 func (r *Service) refuseClaim(ctx context.Context, cl records.Claim, reason error) error {
 	err := r.refuseFrom(ctx, cl.Principal, iam.AddressText(cl.Address), reason)
 	if cl.Name == "" || cl.Principal.Kind == auth.User || errs.CodeOf(err) != errs.Unauthenticated {
@@ -75,8 +73,8 @@ func (r *Service) refuseClaim(ctx context.Context, cl records.Claim, reason erro
 	return numbered(refusals.ErrRefused, id, reason)
 }
 
-// CertifiedDevice returns the device that a verified certificate has the name of, if its
-// authority takes names from certificates, or else for which org has registered it. It lets nobody in.
+// CertifiedDevice returns the device that a verified certificate names, if its authority takes names from
+// certificates. Otherwise it returns the device for which org has registered the certificate. It admits nobody.
 func (r *Service) CertifiedDevice(ctx context.Context, org auth.OrgID, cert *x509.Certificate, intermediates []*x509.Certificate) (auth.Principal, bool) {
 	cl, err := r.readClaim(ctx, auth.Credentials{Certificate: cert, Intermediates: intermediates, HasUsername: true, Username: string(org) + "/"})
 	if cl.Registered.ID != "" {

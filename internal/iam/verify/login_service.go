@@ -66,8 +66,8 @@ func (r *Service) loginServiceFor(ctx context.Context, cl records.Claim) (*login
 	return loginservice.For(ctx, r.logins, cl.Principal.Org, cl.Name)
 }
 
-// hasOurCredential reports whether a claim looks like a misconfigured client with one of KeepMQ's own
-// secrets, or of another organisation. A wrong host name or client id makes a user name of those.
+// hasOurCredential reports whether a claim seems to come from a misconfigured client that has one of KeepMQ's own secrets,
+// or that belongs to another organisation. With a wrong host name or client id, such a client is read as a user name.
 func hasOurCredential(cl records.Claim, d *hostnames.Directory) bool {
 	if cl.Name == UserDeviceToken || cl.Name == UserAccessToken || cl.Name == userEnrolment {
 		return true

@@ -25,7 +25,7 @@ func outsideCertificate(p auth.Principal, proof records.OutsideProof, ends time.
 	return c
 }
 
-// renewOutside checks such a certificate of an open connection. It also records one that an earlier release let in.
+// renewOutside checks the outside certificate of an open connection. It also records a certificate that an earlier release admitted.
 func (r *Service) renewOutside(ctx context.Context, ref auth.Ref, proof records.OutsideProof) error {
 	if err := r.stillTrusted(ctx, ref, proof); err != nil {
 		return err
@@ -38,8 +38,8 @@ func (r *Service) renewOutside(ctx context.Context, ref auth.Ref, proof records.
 	return certificates.RecordOutside(ctx, r.certificates, c)
 }
 
-// VerifyChain checks the certificates of a TLS handshake, the client's own first. One of our authorities or of an
-// organisation's must have signed it, or it must be registered. Verify decides whose it is, and whether it is revoked.
+// VerifyChain checks the certificates of a TLS handshake, of which the first is the client's own. That certificate must be signed by
+// one of our authorities or by an organisation's authority, or be registered. Verify decides whose it is, and whether it is revoked.
 func (r *Service) VerifyChain(ctx context.Context, chain []*x509.Certificate) error {
 	err := r.core.Issuer.VerifyClient(ctx, chain)
 	return r.OrOutside(ctx, chain, err)

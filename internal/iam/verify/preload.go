@@ -12,7 +12,7 @@ import (
 
 // Preload caches the rows that Renew will read for refs, with a few queries for all of them. It decides nothing.
 //
-// A lock has all connected clients of an organisation renewed within a second, which is too short for a query
+// After a lock, all connected clients of an organisation are renewed within a second, which is too short for one query
 // each. And in a cluster the caches are usually cold, because a replica or an earlier leader has admitted the clients.
 func (r *Service) Preload(ctx context.Context, refs []auth.Ref) error {
 	refs = slices.DeleteFunc(slices.Clone(refs), func(ref auth.Ref) bool {

@@ -28,8 +28,8 @@ type trust struct {
 
 // trustIn looks up a client's certificate.
 //
-// Anybody can register any fingerprint, so a registration never decides on the organisation. It counts only in
-// the one that the client asks for, and makes no difference to the clients of others.
+// Anybody can register any fingerprint, so a registration never determines the organisation. It counts only in
+// the organisation that the client asks for, and does not affect the clients of other organisations.
 func (r *Service) trustIn(ctx context.Context, c auth.Credentials, d *hostnames.Directory) (trust, error) {
 	signer, err := authorities.SignerOf(ctx, r.authorities, c.Certificate, c.Intermediates)
 	if err != nil {

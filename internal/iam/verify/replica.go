@@ -41,7 +41,7 @@ func (r *Service) VerifyOnReplica(ctx context.Context, c auth.Credentials) (*aut
 	}
 	g, err := r.admitOrFallBack(ctx, cl, proof{accept: accept, onReplica: true})
 	if rehash {
-		return nil, errNeedsLeader // which must see the token to store a new hash
+		return nil, errNeedsLeader // the leader must see the token to store a new hash
 	}
 	if err != nil && tried {
 		return nil, fmt.Errorf("%w: %w", auth.ErrPasswordTried, err)

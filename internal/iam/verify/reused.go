@@ -10,8 +10,8 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// reusedIDs returns auth.Spec.Reused for a device, a gateway or an account that is limited to groups. The
-// wildcard subscriptions of the latter two queue the messages of all devices, and the grant filters at delivery.
+// reusedIDs returns auth.Spec.Reused for a device, a gateway or an account that is limited to groups. The wildcard
+// subscriptions of gateways and limited accounts queue the messages of all devices, and the grant filters them at delivery.
 func (r *Service) reusedIDs(ctx context.Context, id profile.Identity) (map[string]int64, error) {
 	var sources nameset.Union
 	for _, part := range id.Parts {

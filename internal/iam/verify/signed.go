@@ -68,8 +68,8 @@ func (r *Service) verifySigned(ctx context.Context, c auth.Credentials, said *jw
 	return nil, r.refuseClaim(ctx, cl, err)
 }
 
-// orgOfToken returns the one organisation in which a token is checked, or "". The token has
-// no say in it. named is the kind of client that a Watson client id names, or AnyKind.
+// orgOfToken returns the one organisation in which a token is checked, or "". The token does not influence that
+// choice. The result named is the kind of client that a Watson client id names, or AnyKind.
 func orgOfToken(c auth.Credentials, d *hostnames.Directory) (org auth.OrgID, named auth.Kind) {
 	if c.Username == UserAccessToken || c.Username == userEnrolment {
 		return "", auth.AnyKind
@@ -137,8 +137,8 @@ func (r *Service) readTokenLogin(ctx context.Context, c auth.Credentials, token 
 	return login, err
 }
 
-// rules returns what the token must satisfy. Without an issuer they refuse every token, at
-// the usual cost.
+// rules returns the rules that the token must satisfy. Without an issuer they refuse every token, but checking
+// takes the usual time.
 func (l tokenLogin) rules() jwt.Rules {
 	i := l.issuer
 	if i == nil {
@@ -150,7 +150,7 @@ func (l tokenLogin) rules() jwt.Rules {
 // admitToken lets in the client of a good token.
 func (r *Service) admitToken(ctx context.Context, login tokenLogin) (*auth.Grant, error) {
 	with, reason := r.checkToken(ctx, login)
-	// Whatever is wrong with the token, the account is looked for.
+	// The account is looked up even if the token is invalid.
 	g, err := r.admit(ctx, login.Claim, proof{accept: func(*access.Account) (access.Accepted, bool) { return with, reason == nil }})
 	if reason != nil {
 		return nil, reason

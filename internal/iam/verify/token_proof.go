@@ -17,8 +17,8 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
-// A Ref remembers a signed token as "issuer:UID:VERSION:KEY", where KEY is the fingerprint
-// of the key that verified it. If its claims list topics, ",topics:" and those follow.
+// A Ref records a signed token as "issuer:UID:VERSION:KEY", where KEY is the fingerprint of the key that
+// verified it. If its claims list topics, ",topics:" and the topics follow.
 const issuerProof = "issuer:"
 
 // maxClaimedBytes bounds the topic filters of a token together. They stay in memory, and
@@ -87,7 +87,7 @@ func (r *Service) issuerAt(ctx context.Context, org auth.OrgID, revision string)
 	return r.issuerWhere(ctx, org, func(i *credentials.CachedIssuer) bool { return i.Revision == revision })
 }
 
-// issuerWhere returns the issuer that matches, or the refusal of a token whose issuer does not any more.
+// issuerWhere returns the matching issuer. If none matches any more, it returns the refusal for the token.
 func (r *Service) issuerWhere(ctx context.Context, org auth.OrgID, match func(*credentials.CachedIssuer) bool) (*credentials.CachedIssuer, error) {
 	i, err := credentials.FindIssuer(ctx, r.credentials, org, match)
 	if err != nil {

@@ -32,8 +32,8 @@ type Entry struct {
 	Exact     bool   `json:"e,omitempty"` // it denies only a subscription to Filter itself
 }
 
-// Rules returns the entries as the rules of a user. EMQX checks only subscriptions, so the
-// right to subscribe includes that to receive.
+// Rules returns the entries as the rules of a user. EMQX checks only subscriptions, so the right to subscribe
+// includes the right to receive.
 func (acl ACL) Rules() []records.Rule {
 	rules := []records.Rule{}
 	for _, e := range acl {
@@ -89,9 +89,8 @@ func DecodeRules(encoded string) ([]auth.Rule, error) {
 
 // An aclReader translates EMQX's entries, of which the first match decides.
 //
-// Some say what our rules cannot, and the result must then allow less and never more. So such an
-// entry is left out if it allows. If it denies, it loses its condition, and if its topic cannot be
-// expressed either, the whole answer is refused.
+// Some entries cannot be expressed in our rules. The result must then allow less, and never more. So an entry that allows is
+// left out. An entry that denies loses its condition; if its topic cannot be expressed either, the whole answer is refused.
 type aclReader struct {
 	attributes map[string]any // the answer's client_attrs
 

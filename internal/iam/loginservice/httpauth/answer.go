@@ -30,8 +30,8 @@ type Verdict struct {
 
 func denied(format string, args ...any) Verdict { return Verdict{Reason: fmt.Sprintf(format, args...)} }
 
-// troubleStatuses are the statuses 4xx that come from a wrong URL, a wrong request or too many
-// requests at least as often as from a wrong password. All others refuse.
+// troubleStatuses are the 4xx statuses that mean a wrong URL, a wrong request or too many requests at least as
+// often as a wrong password. All other 4xx statuses refuse the login.
 var troubleStatuses = []int{http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusRequestTimeout,
 	http.StatusUnsupportedMediaType, http.StatusTooManyRequests}
 
@@ -168,7 +168,7 @@ func fieldsOf(a safehttp.Answer) map[string]any {
 }
 
 const (
-	// firstMillis is the least expire_at that is taken for milliseconds. As seconds, it is after the year 9999.
+	// firstMillis is the smallest expire_at that is read as milliseconds. As seconds, it would be after the year 9999.
 	firstMillis = 1 << 38
 	// lastExpiry is in the year 2242. A later time would not fit into 64 bits of nanoseconds for long.
 	lastExpiry = 1 << 33

@@ -15,8 +15,8 @@ import (
 // maxLogin bounds the bytes of a user name, a password and a client id together.
 const maxLogin = 16 << 10
 
-// Request returns the request that asks about a login. It refuses a login that would not arrive as it
-// is, because the service would then vouch for another one.
+// Request returns the request that asks about a login. It refuses a login that would not reach the service
+// unchanged, because the service would then vouch for a different login.
 func (t *Template) Request(l Login) (safehttp.Request, error) {
 	if len(l.Username)+len(l.Password.Reveal())+len(l.ClientID) > maxLogin {
 		return safehttp.Request{}, fmt.Errorf("the user name, password and client id have more than %d bytes together", maxLogin)

@@ -53,7 +53,7 @@ type Spec struct {
 	Refusals string `json:"refusals,omitempty"`
 }
 
-// A Login is what a client has presented.
+// A Login holds the credentials that a client has presented.
 type Login struct {
 	Username string
 	Password secret.String
