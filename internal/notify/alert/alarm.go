@@ -14,7 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// The types of what a webhook is sent about alerts.
+// The types of the messages about alerts that a webhook receives.
 const (
 	typeOpened   = "alert.opened"
 	typeResolved = "alert.resolved" // for alarms and other conditions
@@ -25,7 +25,7 @@ const (
 // acknowledgeHint ends the summary of an alarm's alert, and is followed by the alarm's ID.
 const acknowledgeHint = " To acknowledge: keepmq alarm ack "
 
-// An AlarmNotice is what notifications say about an alarm. Its JSON goes to webhooks.
+// An AlarmNotice describes an alarm in notifications. Its JSON goes to webhooks.
 type AlarmNotice struct {
 	ID        string `json:"id"`
 	Rule      string `json:"rule"`
@@ -46,7 +46,7 @@ type AlarmNotice struct {
 	Withheld bool `json:"withheld,omitempty"`
 	// Reason says why the alarm cleared, if no reading cleared it.
 	Reason string `json:"reason,omitempty"`
-	// Raised is set if the notice is sent later than that: after a mute, within a contact's hours, or as an escalation.
+	// Raised is set if the notice is sent after the alarm was raised: after a mute, within a contact's hours, or as an escalation.
 	Raised time.Time `json:"raised,omitzero"`
 	// Cleared is set, like Raised, if the alarm was over when its readings arrived.
 	Cleared time.Time `json:"cleared,omitzero"`
@@ -75,7 +75,7 @@ func (n AlarmNotice) reading() string {
 	if !hasFraction || err != nil {
 		return string(n.Value)
 	}
-	// The last digits of a fraction are noise, as in 0.30000000000000004. The limits of rules are shown with as many.
+	// The last digits of a fraction are noise, as in 0.30000000000000004. The limits of rules are shown with the same number of digits.
 	digits := max(12, len(whole))
 	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(exact, 'g', digits, 64), 64) // it was just formatted
 	return strconv.FormatFloat(rounded, 'f', -1, 64)
@@ -111,7 +111,7 @@ func (n AlarmNotice) openingAlert(org auth.OrgID, severity Severity) Alert {
 	return n.alert(org, severity, n.Summary()+acknowledgeHint+n.ID)
 }
 
-// AlarmRaised raises the alert of an alarm, within the caller's transaction. It tells nobody.
+// AlarmRaised raises the alert of an alarm, within the caller's transaction. It notifies nobody.
 func (s *Service) AlarmRaised(ctx context.Context, tx *store.Tx, org auth.OrgID, severity Severity, n AlarmNotice) error {
 	return s.insert(ctx, tx, n.openingAlert(org, severity), s.Now().UTC())
 }
@@ -123,8 +123,8 @@ func alertOf(ctx context.Context, tx *store.Tx, org auth.OrgID, alarm string) (s
 	return store.Value[string](ctx, tx, q, org, alarm)
 }
 
-// TellAlarm queues the message about an alarm for one contact, within the caller's transaction. named says that the rule
-// names the contact. It reports false, and queues nothing, if the contact is at its hourly limit.
+// TellAlarm queues the message about an alarm for one contact, within the caller's transaction. Set named if the
+// rule names the contact. It returns false, and queues nothing, if the contact is at its hourly limit.
 func (s *Service) TellAlarm(ctx context.Context, tx *store.Tx, c *Contact, severity Severity, n AlarmNotice, named bool) (bool, error) {
 	lately, err := s.sentLately(ctx, tx, c)
 	if err != nil || lately >= hourlyLimit(severity) {
@@ -139,11 +139,11 @@ func (s *Service) TellAlarm(ctx context.Context, tx *store.Tx, c *Contact, sever
 	return true, err
 }
 
-// getsLinks reports whether messages to c may have a link that acknowledges. named says that the rule names c.
-// Whoever made a webhook for a public chat has not agreed that its readers acknowledge alarms.
+// getsLinks reports whether messages to c may have a link that acknowledges the alarm. Set named if the rule names
+// c. Somebody who made a webhook for a public chat has not agreed that the chat's readers may acknowledge alarms.
 func (c *Contact) getsLinks(named bool) bool { return named || !c.Legacy() }
 
-// Legacy reports whether c was made in a way that is older than contacts, and not by its own person.
+// Legacy reports whether c was created by a feature that is older than contacts, other than a member's own subscription.
 func (c *Contact) Legacy() bool { return c.Origin != "" && c.Origin != FromSubscription }
 
 // AlarmAcknowledged acknowledges the alert of an alarm, within the caller's transaction.
@@ -152,8 +152,8 @@ func (s *Service) AlarmAcknowledged(ctx context.Context, tx *store.Tx, org auth.
 	return store.Exec(ctx, tx, q, org, alarm, s.Now().UnixMicro(), by.String())
 }
 
-// AlarmCleared resolves the alert of an alarm, within the caller's transaction, and queues a follow-up for the contacts
-// that were told of it. No mute and no hourly limit holds that back.
+// AlarmCleared resolves the alert of an alarm, within the caller's transaction, and queues a follow-up for the
+// contacts that were notified of it. Mutes and hourly limits do not hold back the follow-up.
 func (s *Service) AlarmCleared(ctx context.Context, tx *store.Tx, org auth.OrgID, severity Severity, n AlarmNotice, told []string) (err error) {
 	const q = `UPDATE alert SET state = 'resolved', changed_at = $3 WHERE org = $1 AND alarm = $2`
 	if err := store.Exec(ctx, tx, q, org, n.ID, s.Now().UnixMicro()); err != nil || len(told) == 0 {
@@ -182,7 +182,7 @@ func (s *Service) followUp(ctx context.Context, tx *store.Tx, told []string, p p
 	return nil
 }
 
-// ToldBeforeContacts returns the IDs of the contacts that an alarm from before format 18 has gone to.
+// ToldBeforeContacts returns the IDs of the contacts that were notified of an alarm from before format 18.
 func (s *Service) ToldBeforeContacts(ctx context.Context, tx *store.Tx, org auth.OrgID, severity Severity, raised time.Time) (ids []string, err error) {
 	contacts, err := readContacts(ctx, tx, org, `created_at <= $2`, raised.UnixMicro())
 	for _, c := range s.withOperators(org, contacts) {

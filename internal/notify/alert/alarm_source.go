@@ -10,19 +10,19 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Alarms is what this package asks of package alarm, which is built on it. No method checks a permission.
+// Alarms is the interface that this package needs from package alarm, which imports this one. No method checks a permission.
 type Alarms interface {
 	// FollowAlert acknowledges an alarm, or takes that back, in the transaction that changes its alert.
 	FollowAlert(ctx context.Context, tx *store.Tx, by iam.Actor, org auth.OrgID, alarm string, acknowledged bool) error
-	// ContactsChanged says that others may now be told of the standing alarms.
+	// ContactsChanged reports that different contacts may now be notified of the uncleared alarms.
 	ContactsChanged(org auth.OrgID)
 	// NamedByRules returns every rule, with the contacts that it names.
 	NamedByRules(ctx context.Context, from store.Viewer, org auth.OrgID) (map[string][]string, error)
 	// Current returns an alarm as it is now, or the zero value if it is gone.
 	Current(ctx context.Context, org auth.OrgID, alarm string) (CurrentAlarm, error)
-	// Readings returns the values of an alarm as people read them. clearing is its all-clear, or nil. What cannot be read is left out.
+	// Readings returns the values of an alarm, formatted for people. The parameter clearing is its all-clear, or nil. Unreadable values are left out.
 	Readings(ctx context.Context, org auth.OrgID, raised AlarmNotice, clearing *AlarmNotice) Readings
-	// FollowUpFor has a contact told when an alarm clears. It reports false if that has happened already.
+	// FollowUpFor arranges that a contact is notified when an alarm clears. It returns false if the alarm has already cleared.
 	FollowUpFor(ctx context.Context, org auth.OrgID, alarm, contact string) (stands bool, err error)
 	// Tally counts the alarms of a bundle again.
 	Tally(ctx context.Context, q TallyRequest) (Tally, error)
@@ -31,7 +31,7 @@ type Alarms interface {
 		fn func(n AlarmNotice, severity Severity, cleared bool)) error
 }
 
-// A CurrentAlarm is what may have changed about an alarm while its message waited.
+// A CurrentAlarm has the facts about an alarm that may have changed while its message waited.
 type CurrentAlarm struct {
 	Source string
 	Device *devices.Facts // nil for a topic or a deleted device
@@ -40,9 +40,9 @@ type CurrentAlarm struct {
 	Severity        Severity
 	Raised, Cleared time.Time
 	Notice          AlarmNotice // with the reading that raised it
-	Successor       string      // the ID of a later alarm of the same rule and source that stands
+	Successor       string      // the ID of a later, uncleared alarm of the same rule and source
 
-	reading string // that of Notice, as people read it
+	reading string // the reading of Notice, formatted for people
 }
 
 // Readings are the values of an alarm with the labels, units and digits of the dashboard. Any of them may be empty.
@@ -62,12 +62,12 @@ type Readings struct {
 // A NamedValue is one line of a message.
 type NamedValue struct{ Name, Value string }
 
-// A TallyRequest asks about the alarms of a rule that a contact was told of, within a reach.
+// A TallyRequest selects the alarms of a rule that a contact was notified of, within a reach.
 type TallyRequest struct {
 	Org                   auth.OrgID
 	Rule, Bundle, Contact string
 	Reach                 devices.Reach
-	// IfCheap skips the standing alarms if the rule has so many that counting them for every contact would delay the messages.
+	// IfCheap skips the uncleared alarms if the rule has so many that counting them for every contact would delay the messages.
 	IfCheap bool
 }
 
@@ -80,7 +80,7 @@ type Tally struct {
 	Worst            []string // the IDs of some of those, the furthest beyond the limit first
 	Late             int64    // of the bundle, those that were over when their readings arrived; only counted if none stands
 	LateFrom, LateTo time.Time
-	Others           int64 // standing alarms of the rule that the contact was told of in other ways
+	Others           int64 // uncleared alarms of the rule that the contact was notified of in other ways
 }
 
 // noAlarms is the Alarms of a Service to which package alarm has not attached itself.

@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/notify/chat"
 )
 
-// maxEarlier is how many of the alarms that came and went a message lists. It counts the others.
+// maxEarlier is how many earlier alarms that have already cleared a message lists. The message only counts the others.
 const maxEarlier = 5
 
 func (x situation) listedEarlier() []CurrentAlarm {
@@ -54,13 +54,13 @@ func (n AlarmNotice) condition() string {
 	return cmp.Or(n.shown.Condition, n.LabelledCondition, n.Condition)
 }
 
-// raisedAt returns when the alarm was raised, or for a count when that was queued.
+// raisedAt returns when the alarm was raised. For a count of alarms, it returns when the count was queued.
 func (p payload) raisedAt() time.Time {
 	return cmp.Or(p.Data.Alarm.shown.raised, p.Data.Alarm.Raised, p.Timestamp)
 }
 
-// alarmTitle names the rule, the device and the value, as in "Too warm on Ice cream (fridge:a), celsius 9.5".
-// A message that is sent later than its news has the latest value.
+// alarmTitle names the rule, the device and the value, as in "Too warm on Ice cream (fridge:a), celsius 9.5". A
+// delayed message has the latest value.
 func (p payload) alarmTitle() string {
 	n := p.Data.Alarm
 	if p.isLateCount() {
@@ -89,7 +89,7 @@ func (p payload) alarmTitle() string {
 	return title
 }
 
-// isOutdated reports whether the alarm's state has changed again since a delayed message was queued. Only programs get such ones.
+// isOutdated reports whether the alarm's state has changed again since a delayed message was queued. Only programs get outdated messages.
 func (p payload) isOutdated() bool {
 	x := p.Data.Alarm.shown
 	if p.Type == typeResolved {
@@ -98,7 +98,7 @@ func (p payload) isOutdated() bool {
 	return x.delayed && !x.cleared.IsZero()
 }
 
-// othersStand returns, for the end of a count, how many other alarms of the rule its recipient was told of and still stand.
+// othersStand returns, for the end of a count, how many other alarms of the rule the recipient was notified of that have not cleared.
 func (p payload) othersStand() int64 {
 	if tally := p.Data.Alarm.shown.tally; tally != nil && p.Type == typeResolved {
 		return tally.Others
@@ -106,7 +106,7 @@ func (p payload) othersStand() int64 {
 	return 0
 }
 
-// updates returns the sentences that keep a message from misleading: what has changed since it was queued, and what its recipient has missed.
+// updates returns sentences that bring a message up to date: the changes since it was queued, and the news that its recipient has missed.
 func (p payload) updates() (all []string) {
 	n := p.Data.Alarm
 	x, opens := n.shown, p.Type != typeResolved
@@ -152,7 +152,7 @@ func (p payload) isEscalation() bool {
 	return n.Escalated && p.Type != typeResolved && !n.shown.acknowledged && (n.shown.tally == nil || n.shown.tally.Active > 0)
 }
 
-// headline returns how the subject of an e-mail and the title of a chat message begin, and the first sentence of the e-mail.
+// headline returns the beginning of an e-mail's subject, the beginning of a chat message's title, and the first sentence of the e-mail.
 func (p payload) headline() (subject, title, news string) {
 	n := p.Data.Alarm
 	switch {

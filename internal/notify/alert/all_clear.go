@@ -10,14 +10,14 @@ import (
 )
 
 // A condition flaps if it ends again within Window of its last all-clear. The next all-clear then waits in the
-// outbox for flapHold. If the condition returns meanwhile, that is withdrawn and the alert reopened, and nobody is
-// told. So a condition that flaps sends four messages, and the last message is always the true one.
+// outbox for flapHold. If the condition returns meanwhile, the all-clear is withdrawn and the alert is reopened,
+// without a notification. So a flapping condition sends four messages, and the last message is always true.
 const flapHold = 30 * time.Minute
 
 // endedPrefix starts the summary of an all-clear.
 const endedPrefix = "This has ended: "
 
-// endCondition resolves the alerts with a's rule and subject, and queues their all-clears.
+// endCondition resolves the alerts with the same rule and subject as the given alert, and queues their all-clears.
 func (s *Service) endCondition(ctx context.Context, tx *store.Tx, a Alert) error {
 	const unresolved = sameAlerts + ` AND state <> 'resolved'`
 	ended, err := sealed.List(ctx, tx, (*Alert).scan, `SELECT `+alertColumns+` FROM alert WHERE `+unresolved+` ORDER BY id DESC`, a.sameArgs(tx)...)

@@ -19,22 +19,22 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A withdrawal is why a message is not to be sent after all. It is no failure of the receiver.
+// A withdrawal is the reason why a queued message must not be sent. It is not a failure of the receiver.
 type withdrawal string
 
 func (w withdrawal) Error() string { return string(w) }
 
-// An unusable is a withdrawal for a problem of the contact, which may end.
+// An unusable is a withdrawal because of a problem with the contact. The problem may be temporary.
 type unusable string
 
 func (u unusable) Error() string { return string(u) }
 
-// A behind says that a message must wait for the delivery with this ID.
+// A behind is an error that says that a message must wait for the delivery with this ID.
 type behind string
 
 func (behind) Error() string { return "it waits for an earlier message about the same" }
 
-// An outcome is what an attempt has learnt, besides its error.
+// An outcome is the result of an attempt, apart from its error.
 type outcome struct {
 	answer      webhook.Answer
 	gone        bool       // the receiver says that its address no longer exists
@@ -44,7 +44,7 @@ type outcome struct {
 	folded      []Delivery // the other deliveries that the message stands for
 }
 
-// attempt makes one attempt, and returns what is to be stored of it.
+// attempt makes one attempt, and returns the result to store.
 func (s *Service) attempt(ctx context.Context, org auth.OrgID, id string) outbox.Result {
 	ctx = iam.ForOrg(ctx, org)
 	found, err := view[Delivery](ctx, s.DB, `SELECT `+deliveryColumns+` FROM alert_delivery WHERE org = $1 AND id = $2`, org, id)
@@ -98,8 +98,8 @@ func (s *Service) attempt(ctx context.Context, org auth.OrgID, id string) outbox
 	return result
 }
 
-// isCostlyToRepeat reports whether a failed attempt may have arrived, so that each retry may be a duplicate.
-// So it does if one mailbox refuses a report, which is computed anew, or a request for consent, whose address may be a stranger's.
+// isCostlyToRepeat reports whether a failed attempt may have arrived, so that each retry may be a duplicate. It is also true if
+// a mailbox refuses a report, which is computed anew each time, or a request for consent, whose address may be a stranger's.
 func (o outcome) isCostlyToRepeat(d Delivery, err error) bool {
 	if d.Kind != kindWebhook {
 		return mail.MayHaveArrived(err) || (d.IsReport() || d.AsksConsent()) && !mail.AffectsAll(err)
@@ -127,7 +127,7 @@ func (s *Service) wait(ctx context.Context, d Delivery, earlier behind) outbox.R
 	return outbox.Result{Error: cmp.Or(d.Error, earlier.Error()), Record: record}
 }
 
-// releaseBehind makes the messages due that may have waited for d, which has ended.
+// releaseBehind runs when d has ended. It makes the messages that may have waited for d due.
 func (s *Service) releaseBehind(ctx context.Context, tx *store.Tx, d Delivery) error {
 	const q = `UPDATE alert_delivery SET next_at = $3
 		WHERE org = $1 AND target = $2 AND id > $4 AND state = 'waiting' AND attempts = 0 AND last_error <> '' AND next_at > $3`
@@ -149,7 +149,7 @@ func (s *Service) withdraw(ctx context.Context, d Delivery, reason error) outbox
 	return outbox.Result{Final: true, Error: reason.Error(), Record: record}
 }
 
-// delivered notes what the destination has received, and makes the rest due if it has been away.
+// delivered records what the destination has received. If the destination was unavailable before, its other messages become due.
 func (s *Service) delivered(ctx context.Context, tx *store.Tx, d Delivery, o outcome) error {
 	answers, err := s.answeredLately(ctx, tx, d)
 	if err != nil {

@@ -11,26 +11,26 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A delivery only says that a contact has news coming. What is sent is decided at the attempt, from the alarm as it is
-// then and from what the destination has received, as Alertmanager does with its notification log.
+// A delivery only says that there is news for a contact. The content is decided at the attempt, from the alarm's state
+// at that time and from the messages that the destination has received, as Alertmanager does with its notification log.
 //
 // The waiting deliveries of a contact about one rule and device are a thread. These rules hold for it:
 //
 //   - Its messages are sent in order. A count belongs to the threads of all devices of its rule.
 //   - A program gets each of them.
 //   - A person whose thread was delayed gets one message for all of it, which has the present state. It also lists the
-//     alarms that came and went unheard.
-//   - No person gets a delayed all-clear while a later alarm stands that they may hear of.
+//     alarms that were raised and cleared without a notification.
+//   - No person gets a delayed all-clear while a later alarm that they may be notified of has not cleared.
 //
-// Say the mail server is away while a freezer raises A, clears it, and raises B. Three deliveries wait. Whichever is
-// attempted first sends "B is active; A came and went", and all three are then delivered.
+// For example, the mail server is down while a freezer raises A, clears it, and raises B. Three deliveries wait.
+// Whichever is attempted first sends "B is active; A came and went", and all three then count as delivered.
 
 const (
 	// delayedAfter is the age from which a message may no longer be the latest news.
 	delayedAfter = 5 * time.Second
 	// maxThread is how many waiting deliveries an attempt reads. Those beyond it go with a later message.
 	maxThread = 2000
-	// overtakeAfter is how long a receiver may answer 500 to a message before later ones no longer wait for that.
+	// overtakeAfter is how long a receiver may answer a message with 500 before later messages stop waiting for that message.
 	overtakeAfter = 15 * time.Minute
 )
 
@@ -49,7 +49,7 @@ func (p payload) concernsSame(other payload) bool {
 	return n.Rule == m.Rule && (n.Device == m.Device || n.Count > 0 || m.Count > 0)
 }
 
-// foldsWith reports whether one message can stand for two about alarms that concern the same.
+// foldsWith reports whether one message can replace two messages about alarms for which concernsSame is true.
 func (p payload) foldsWith(other payload) bool { return p.Routing.Bundle.ID == other.Routing.Bundle.ID }
 
 // readThread returns the thread of own, oldest first. Unless all is true, it ends with own.
@@ -76,14 +76,14 @@ func (s *Service) readThread(ctx context.Context, own pending, all bool) ([]pend
 	return slices.Insert(thread, place, own), err
 }
 
-// isDelayed reports whether x has failed before, or it or its readings have waited for something else.
+// isDelayed reports whether x has failed before, or whether x or its readings had to wait for something else.
 func (s *Service) isDelayed(x pending) bool {
 	failed := x.Error != "" && x.Error != behind("").Error()
 	return failed || x.Data.Alarm.isPast() || s.Now().Sub(x.Created) >= delayedAfter
 }
 
-// catchUp returns the message that r gets for own, and puts the other deliveries that it stands for into o.
-// The error may be a behind or a withdrawal.
+// catchUp returns the message that r gets for the delivery own. It adds to o the other deliveries that this
+// message replaces. The error may say that the message must wait, or is withdrawn.
 func (s *Service) catchUp(ctx context.Context, own pending, r *Recipient, o *outcome) (payload, error) {
 	mayFold := !r.isProgram() && own.Data.Alarm != nil
 	thread, err := s.readThread(ctx, own, mayFold)
@@ -116,10 +116,10 @@ func (s *Service) catchUp(ctx context.Context, own pending, r *Recipient, o *out
 	return s.foldAlarms(ctx, folded, r)
 }
 
-// checkTurn returns a behind if own must wait for an earlier message. One that its receiver refuses holds up no others.
+// checkTurn returns an error if own must wait for an earlier message. A message that its receiver refuses does not hold up others.
 func (s *Service) checkTurn(ctx context.Context, own, earlier pending) error {
 	if earlier.FollowUp && earlier.Alert == own.Alert && earlier.alarm == own.alarm {
-		return nil // that waits for own; the clock was set back between them
+		return nil // the earlier one waits for own; the clock was set back between them
 	}
 	const q = `SELECT status FROM webhook_attempt WHERE org = $1 AND delivery = $2 ORDER BY number DESC LIMIT 1`
 	last, err := store.Column[int](ctx, s.DB, q, own.Org, earlier.ID)
@@ -136,7 +136,7 @@ func (s *Service) checkTurn(ctx context.Context, own, earlier pending) error {
 	return behind(earlier.ID)
 }
 
-// What a destination knows of the beginning of an alarm or a condition.
+// A knowledge says whether a destination has heard that an alarm or a condition began.
 type knowledge int
 
 const (
@@ -145,7 +145,7 @@ const (
 	heard
 )
 
-// knowledgeOf says whether r's present destination has received an opening message about the same as d.
+// knowledgeOf says whether r's present destination has received an opening message on the same subject as d.
 func (s *Service) knowledgeOf(ctx context.Context, d Delivery, r *Recipient) (knowledge, error) {
 	const q = `SELECT ` + deliveryColumns + ` FROM alert_delivery WHERE org = $1 AND alert = $2 AND alarm = $3 AND contact = $4 AND follow_up = FALSE`
 	openings, err := sealed.List(ctx, s.DB, (*Delivery).scan, q, d.Org, d.Alert, d.alarm, d.Contact)
@@ -173,7 +173,7 @@ const (
 	errCountOutdone = withdrawal("its alarms had cleared first")
 )
 
-// checkStillWanted withdraws a message that is sent by itself, if it no longer tells r anything.
+// checkStillWanted withdraws a message that is sent on its own, if it no longer has any news for r.
 func (s *Service) checkStillWanted(ctx context.Context, own pending, r *Recipient) error {
 	n := own.Data.Alarm
 	lateAlarm := own.Routing.Late && n != nil && n.Count == 0 && !n.isPast()
@@ -222,7 +222,7 @@ func (s *Service) foldCounts(ctx context.Context, thread []pending, r *Recipient
 	return last.payload, nil
 }
 
-// wasCapped reports whether d was held back by the daily cap of SMS. Such ones are not made up for once their alarm has cleared.
+// wasCapped reports whether d was held back by the daily cap of SMS. Such a message is not sent later if its alarm has cleared.
 func (d Delivery) wasCapped() bool { return d.Error == errs.Message(errCapped) }
 
 // An episode is one alarm of a thread.
@@ -232,7 +232,7 @@ type episode struct {
 	opening, ended *pending // the last of each that waits, if any
 }
 
-// isNews reports whether the destination is still to hear that the alarm was raised.
+// isNews reports whether the destination has not yet heard that the alarm was raised.
 func (e episode) isNews() bool {
 	return e.opening != nil && e.known == unheard && (e.Cleared.IsZero() || !e.opening.wasCapped())
 }
@@ -260,7 +260,7 @@ func (s *Service) episodes(ctx context.Context, thread []pending, r *Recipient) 
 			all[place].opening = &x
 		}
 	}
-	if slices.ContainsFunc(all, func(e episode) bool { return e.Notice.isPast() }) { // such ones are queued after later ones
+	if slices.ContainsFunc(all, func(e episode) bool { return e.Notice.isPast() }) { // past alarms are queued after later alarms
 		slices.SortStableFunc(all, func(a, b episode) int { return a.Raised.Compare(b.Raised) })
 	}
 	return all, nil
@@ -308,8 +308,8 @@ func (s *Service) foldAlarms(ctx context.Context, thread []pending, r *Recipient
 	return p, nil
 }
 
-// withSuccessor appends the standing alarm of the thread's rule and device, if r has no message coming about it, as during
-// a mute. That alarm's end then takes the place of the thread's all-clear.
+// withSuccessor appends the uncleared alarm of the thread's rule and device, if no message about it is queued
+// for r, as during a mute. The end of that alarm then replaces the thread's all-clear.
 func (s *Service) withSuccessor(ctx context.Context, all []episode, r *Recipient) ([]episode, error) {
 	id := all[len(all)-1].Successor
 	if id == "" || r.Excludes(all[len(all)-1].Device) != "" { // that alarm may be another customer's

@@ -18,7 +18,7 @@ import (
 const (
 	// maxWatched is how many connections of one key are watched.
 	maxWatched = 4
-	// cloneCheck is how often suspicions are looked at. It is also the time that the news of a disconnect gets to arrive.
+	// cloneCheck is how often suspected clones are checked. It is also how long the report of a disconnect may take to arrive.
 	cloneCheck = 5 * time.Second
 	// withoutKeepAlive stands in for the keep-alive interval of a connection that has none.
 	withoutKeepAlive = 20 * time.Minute
@@ -50,7 +50,7 @@ func (c Connection) certificate() (records.OutsideProof, bool) {
 	return proof, ok && proof.NamesHolder()
 }
 
-// An overlap is two connections that were open with one key. It is proved if the older is still open at due.
+// An overlap is two connections that were open with the same key. It is proved if the older one is still open at the time due.
 type overlap struct {
 	older, newer Connection
 	due          time.Time
@@ -134,10 +134,10 @@ func (d *cloneDetector) proved(now time.Time) []overlap {
 	return all
 }
 
-// NoteOpened takes in a new connection. It does no I/O.
+// NoteOpened records a new connection. It does no I/O.
 func (s *Service) NoteOpened(c Connection) { s.clones.opened(c, s.Now()) }
 
-// NoteClosed takes in the end of a connection. It does no I/O.
+// NoteClosed records the end of a connection. It does no I/O.
 func (s *Service) NoteClosed(c Connection) { s.clones.closed(c) }
 
 // checkClones raises an alert for each proved overlap. It locks nobody out: one program may open two connections.

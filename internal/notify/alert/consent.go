@@ -15,7 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// An organisation can have this server write to strangers, so requests for consent are limited.
+// An organisation can make this server send e-mail to strangers, so requests for consent are limited.
 const (
 	maxRequestsToAddress = 3 // a day
 	maxRequestsPerDay    = 1000
@@ -48,7 +48,7 @@ const (
 	unsubscribeLink = "unsubscribe"
 )
 
-// proof is the end of a link that needs no sign-in. It is good for one purpose, while c keeps its address.
+// proof returns the last part of a link that needs no sign-in. It is valid for one purpose, as long as c keeps its address.
 func (s *Service) proof(purpose string, c *Contact) string {
 	subject := c.ID + strings.ToLower(c.Address) // a subscription has no address of its own
 	return base64.RawURLEncoding.EncodeToString(s.Ring.MAC("alert/"+purpose+"/1", []byte(c.Org), []byte(subject)))
@@ -82,7 +82,7 @@ func (s *Service) ContactToConfirm(ctx context.Context, org auth.OrgID, id, proo
 	return s.linked(ctx, s.DB, confirmLink, org, id, proof)
 }
 
-// Confirm lets the contact of such a link get e-mail. from is the address that the request came from.
+// Confirm allows e-mail to the contact of a confirmation link. The parameter from is the address that the request came from.
 func (s *Service) Confirm(ctx context.Context, org auth.OrgID, id, proof, from string) error {
 	return s.setConsent(ctx, confirmLink, org, id, proof, from)
 }
@@ -129,7 +129,7 @@ func (s *Service) setConsent(ctx context.Context, purpose string, org auth.OrgID
 
 func (s *Service) storeConsent(ctx context.Context, tx *store.Tx, c Contact, consent, from string) error {
 	if c.Consent == consent {
-		return nil // mail programs press twice
+		return nil // mail programs may send the request twice
 	}
 	by := c.Actor(from)
 	if c.Origin == FromSubscription {
@@ -152,7 +152,7 @@ func (s *Service) storeConsent(ctx context.Context, tx *store.Tx, c Contact, con
 	return by.Record(ctx, tx, c.Org, "contact.unsubscribe", c.ID, map[string]any{"name": c.Name})
 }
 
-// Actor returns whom the audit log names for what is done through a link that c was sent. It has no rights.
+// Actor returns the actor that the audit log names for actions through a link that was sent to c. The actor has no rights.
 func (c *Contact) Actor(from string) iam.Actor {
 	who := auth.Principal{Org: c.Org, Kind: auth.System, ID: "contact:" + c.ID} // customers see it, and must not learn the name
 	if c.Person != "" {
@@ -161,15 +161,15 @@ func (c *Contact) Actor(from string) iam.Actor {
 	return iam.Actor{Principal: who, Address: safetext.Printable(from, maxText), Scoped: true}
 }
 
-// acknowledgeProof ends the link with which c acknowledges one alarm or bundle. It is short enough for an SMS,
-// and changes with c's destination.
+// acknowledgeProof returns the last part of the link with which c acknowledges one alarm or bundle. It is short
+// enough for an SMS, and changes with c's destination.
 func (s *Service) acknowledgeProof(c *Contact, alarm string) string {
 	mac := s.Ring.MAC("alert/acknowledge/1", []byte(c.Org), []byte(alarm), []byte(c.ID), []byte(c.destination()))
 	return strings.ToLower(base32.StdEncoding.EncodeToString(mac[:15]))
 }
 
-// LinkHolder returns which of the contacts that were told of an alarm or a bundle has got the link /ack/ORG/ID/PROOF.
-// It returns nil if none has, or that one may no longer acknowledge anything.
+// LinkHolder returns the contact that received the link /ack/ORG/ID/PROOF, among those that were notified of an
+// alarm or a bundle. It returns nil if there is none, or if that contact may no longer acknowledge anything.
 func (s *Service) LinkHolder(ctx context.Context, org auth.OrgID, told []string, id, proof string) (*Recipient, error) {
 	contacts, err := s.contactsByID(ctx, s.DB, org, told)
 	if err != nil {

@@ -27,7 +27,7 @@ import (
 // Email is the Format of a contact that gets e-mail. All others are reached over HTTPS.
 const Email = "email"
 
-// What a contact gets by its own choice. A rule that names it reaches it in any case.
+// The notifications that a contact can choose. A rule that names the contact reaches it in any case.
 const (
 	GetsAlarms = "alarms" // of devices
 	GetsAlerts = "alerts" // KeepMQ's own
@@ -35,7 +35,7 @@ const (
 	GetsNamed  = "named" // nothing else
 )
 
-// The origins of contacts that were not made by CreateContact. Each has routes that list and change only its own.
+// The origins of contacts that were not made by CreateContact. Each origin has API routes that list and change only its own contacts.
 const (
 	FromWebhooks     = "webhooks"
 	FromEmailList    = "alert-emails"
@@ -65,8 +65,8 @@ type Contact struct {
 	Format  string // Email, Standard or a chat.Format; empty: as the URL suggests
 	URL     string // only the host, except when it is being set
 	Address string // an e-mail address, a phone number or a Telegram chat
-	// Token is a service's key. It is only ever set by callers: HasToken says that one is stored.
-	// Clearing HasToken removes that.
+	// Token is a service's key. Only callers set it; HasToken says that a token is stored. Clearing HasToken removes
+	// the stored token.
 	Token    secret.String
 	HasToken bool
 	Provider
@@ -77,8 +77,8 @@ type Contact struct {
 	Events string // comma-separated patterns of the events that are sent too
 	// SkipCleared says that it is not told when an alarm clears, or another condition ends.
 	SkipCleared bool
-	// AlarmsOnly says that it is told of the end of alarms, but not of other conditions. That is so for webhooks
-	// from before those had all-clears, whose receivers may not expect one, until SkipCleared is set again.
+	// AlarmsOnly says that the contact is notified when alarms end, but not when other conditions do. It is set for webhooks
+	// from before conditions had all-clears, since their receivers may not expect one. It stays until SkipCleared is set again.
 	AlarmsOnly bool
 	Disabled   bool
 
@@ -87,8 +87,7 @@ type Contact struct {
 	Person  string // the member whose address and rights it has, if any
 	Consent string
 	Created time.Time
-	// Withheld is the permissions whose details are left out of what is sent, because
-	// whoever set the destination did not have them.
+	// Withheld has the permissions whose details are left out of messages, because whoever set the destination did not have them.
 	Withheld rbac.Set
 
 	token          secret.String
@@ -130,14 +129,14 @@ type storedService struct {
 	Token string `json:"token,omitempty"`
 }
 
-// SetGroups chooses the groups that have these ids now. Assigning the same ids to Groups keeps those that were chosen before,
-// even if they have been deleted since.
+// SetGroups chooses the groups that have these ids now. In contrast, assigning the same ids to Groups keeps the
+// groups that were chosen before, even if they have been deleted since.
 func (c *Contact) SetGroups(ids []string) { c.Groups, c.groupsCreated = ids, nil }
 
 // Daily reports whether c gets one e-mail a day, and nothing else.
 func (c *Contact) Daily() bool { return c.digestAt > 0 }
 
-// isProgram reports whether c keeps track of what is open. It must hear of an end at any hour.
+// isProgram reports whether c is a program that tracks open alerts. It must be notified of an end at any hour.
 func (c *Contact) isProgram() bool {
 	return c.Format == Standard || c.Format == string(chat.Template) || c.Format == string(chat.PagerDuty)
 }
@@ -217,7 +216,7 @@ func readContact(ctx context.Context, from store.Viewer, org auth.OrgID, ref str
 	return Contact{}, missing
 }
 
-// checkChoice reports the mistakes in what c gets.
+// checkChoice reports the mistakes in c's choice of notifications.
 func (c *Contact) checkChoice() error {
 	var mistakes iam.Mistakes
 	refuse := func(wrong bool, format string, args ...any) {
@@ -265,7 +264,7 @@ func (c *Contact) auditDetail() map[string]any {
 // Hidden stands for the part of an address or a template that the caller may not see.
 const Hidden = "…"
 
-// hide removes what may be a key, as a pager's address is, unless the caller could change it or read it in the audit log.
+// hide removes values that may be secret, such as a pager's address, unless the caller could change them or read them in the audit log.
 func (c *Contact) hide(allowed rbac.Set) {
 	if allowed.Has(rbac.AlertWrite) {
 		return

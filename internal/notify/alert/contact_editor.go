@@ -88,7 +88,7 @@ func (e editor) save(ctx context.Context, tx *store.Tx, c *Contact, old Contact)
 	return err
 }
 
-// setDestination checks where c's messages go. It reports whether that may now be somebody else.
+// setDestination checks where c's messages go. It reports whether they may now reach a different recipient.
 func (e editor) setDestination(c *Contact, old Contact) (moved bool, err error) {
 	if err := c.checkFormat(old); err != nil {
 		return false, err
@@ -170,7 +170,7 @@ func (e editor) checkURL(d chat.Destination) error {
 	return checkChatURL(string(d.Format), d.URL)
 }
 
-// checkName keeps names unique, except among webhooks, which could always share one.
+// checkName keeps names unique, except among webhooks, which have always been allowed to share a name.
 func (e editor) checkName(ctx context.Context, tx *store.Tx, c *Contact, old Contact) error {
 	if c.Name == old.Name {
 		return nil
@@ -191,7 +191,7 @@ func (e editor) checkName(ctx context.Context, tx *store.Tx, c *Contact, old Con
 // checkDevices checks the groups that are added to c, and a new condition.
 func (e editor) checkDevices(ctx context.Context, tx *store.Tx, c *Contact, old Contact) error {
 	if c.Where != "" && c.Where != old.Where && !e.allowed.Has(rbac.DeviceRead) {
-		// The contact's messages would give away what the condition asks about.
+		// The contact's messages would reveal the data that the condition tests.
 		return errs.E(errs.Denied, "where requires the permission %q for the whole organisation", rbac.DeviceRead)
 	}
 	changed := !slices.Equal(c.Groups, old.Groups)

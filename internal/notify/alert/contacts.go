@@ -45,7 +45,7 @@ func (s *Service) Contact(ctx context.Context, a iam.Actor, org auth.OrgID, ref 
 	return s.shownOne(ctx, a, c)
 }
 
-// shown returns contacts as a may see them, with their warnings.
+// shown returns contacts as the actor may see them, with their warnings.
 func (s *Service) shown(ctx context.Context, a iam.Actor, org auth.OrgID, contacts ...Contact) ([]*Recipient, error) {
 	ctx = iam.ForOrg(ctx, org)
 	allowed, err := s.Access.AllowedForAll(ctx, a, org)
@@ -177,7 +177,7 @@ func (c *Contact) action(ofContact, ofWebhook string) string {
 	return ofContact
 }
 
-// DeleteContact deletes a contact that no rule names. What was to be sent to it is not.
+// DeleteContact deletes a contact that no rule names. Its waiting messages are not sent.
 func (s *Service) DeleteContact(ctx context.Context, a iam.Actor, org auth.OrgID, ref string) error {
 	return s.remove(ctx, a, org, readContact, ref)
 }
@@ -213,7 +213,7 @@ func (s *Service) deleteContact(ctx context.Context, tx *store.Tx, org auth.OrgI
 	return store.Exec(ctx, tx, `DELETE FROM contact WHERE org = $1 AND id = $2`, org, id)
 }
 
-// refuseNamed keeps a contact from losing its name while a rule counts on it.
+// refuseNamed refuses to take away a contact's name while a rule refers to it.
 func (s *Service) refuseNamed(ctx context.Context, tx *store.Tx, c Contact) error {
 	named, err := s.Alarms.NamedByRules(ctx, tx, c.Org)
 	if err != nil {
@@ -294,7 +294,7 @@ func (s *Service) queueTest(ctx context.Context, tx *store.Tx, c *Contact) (Deli
 	return d, store.Exec(ctx, tx, `UPDATE alert_delivery SET next_at = $3 WHERE org = $1 AND id = $2`, c.Org, end.ID, end.Next.Add(time.Minute).UnixMicro())
 }
 
-// ContactDeliveries lists what was and is to be sent to a contact, the latest first. before is an ID, or "".
+// ContactDeliveries lists the sent and the waiting messages of a contact, the latest first. The parameter before is an ID, or "".
 func (s *Service) ContactDeliveries(ctx context.Context, a iam.Actor, org auth.OrgID, ref, before string, limit int) ([]Delivery, error) {
 	return s.listDeliveries(ctx, a, org, readContact, ref, before, limit)
 }

@@ -45,14 +45,14 @@ func (p payload) isLateCount() bool {
 	return n.Count > 0 && n.shown.tally != nil && n.shown.tally.Late >= n.Count
 }
 
-// maxNamed is how many devices a count names, and maxNamedNews how many of those may be there only because they are news.
+// maxNamed is how many devices a count names. maxNamedNews is how many of those may be named only because their alarms are new.
 const (
 	maxNamed     = 5
 	maxNamedNews = 3
 )
 
-// nameDevices chooses the devices that a count names: some that are new since the last count, and the worst.
-// While any of its alarms stands, it names none that has cleared.
+// nameDevices chooses the devices that a count names: some that are new since the last count, and the worst. As
+// long as any alarm of the count has not cleared, it names no device whose alarm has.
 func (s *Service) nameDevices(ctx context.Context, n *AlarmNotice, r *Recipient, part Part, tally Tally) error {
 	ids := slices.Concat(tally.Worst, part.Sample)
 	if part.Number > 0 {

@@ -15,7 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// deviceMention matches TYPE:ID and former names, with what principals and client ids put before them.
+// deviceMention matches TYPE:ID and former names, including the prefixes of principals and client ids.
 var deviceMention = regexp.MustCompile(`[\w.-]+:[\w.:~-]+`)
 
 // topicMention matches a topic in the summary of dropped messages. It may have a device's id without its type.
@@ -29,7 +29,7 @@ type deletedDevices struct {
 	types       []string            // of the organisation, except those that may also stand before a TYPE:ID
 }
 
-// namesIn returns what may be the TYPE:ID in a mention. Whatever follows a type is an ID, even if it has colons.
+// namesIn returns the candidates for the TYPE:ID in a mention. Whatever follows a type is an ID, even if it has colons.
 func (d deletedDevices) namesIn(mention string) (names []string) {
 	for {
 		first, rest, found := strings.Cut(mention, ":")
@@ -44,7 +44,7 @@ func (d deletedDevices) namesIn(mention string) (names []string) {
 	}
 }
 
-// mentionedIn reports whether a text names one of them, and not another device with the same id.
+// mentionedIn reports whether a text names one of the deleted devices, and not another device with the same id.
 func (d deletedDevices) mentionedIn(text string, micros int64) bool {
 	var names []string
 	for _, m := range deviceMention.FindAllString(text, -1) {

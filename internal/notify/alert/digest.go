@@ -30,7 +30,7 @@ func (s *Service) digests(ctx context.Context) (int, error) {
 	return len(due), nil
 }
 
-// digest stores what c is to be told of since the last time.
+// digest stores the e-mail with the alerts for c since its last digest.
 func (s *Service) digest(ctx context.Context, c Contact, now time.Time) error {
 	all, err := s.alertsForDigest(ctx, c, now)
 	if err != nil {
@@ -60,8 +60,8 @@ func (s *Service) digest(ctx context.Context, c Contact, now time.Time) error {
 	})
 }
 
-// alertsForDigest returns the alerts since c's last daily e-mail, the latest first. For a member who is limited to groups
-// it makes them from her own alarms, because the alert of a storm counts everybody's.
+// alertsForDigest returns the alerts since c's last daily e-mail, the latest first. For a member who is limited to
+// groups, it builds them from that member's own alarms, because the alert of a storm counts everybody's alarms.
 func (s *Service) alertsForDigest(ctx context.Context, c Contact, now time.Time) (all []Alert, err error) {
 	r, err := s.recipient(ctx, c)
 	if err != nil || r.Problem != "" {

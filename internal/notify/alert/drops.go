@@ -46,7 +46,7 @@ type dropExamples struct {
 	changed bool // since they were last taken
 }
 
-// NoteDrop takes in that a message from or to a connected client was dropped. It never waits.
+// NoteDrop records that a message from or to a connected client was dropped. It never blocks.
 func (s *Service) NoteDrop(d refusal.Drop) {
 	r := &s.drops
 	r.mu.Lock()
@@ -116,7 +116,7 @@ func (r *recentDrops) putBack(org auth.OrgID, alerts []Alert) {
 	r.unstored[org] = alerts[max(len(alerts)-2*maxDropAlerts, 0):]
 }
 
-// summary describes each example. It gives a remedy once, after the last of the examples in a row that have it.
+// summary describes each example. If consecutive examples share a remedy, it gives the remedy once, after the last of them.
 func (x *dropExamples) summary() string {
 	var sentences []string
 	for i, d := range x.drops {
@@ -146,7 +146,7 @@ func describeDrop(d refusal.Drop) string {
 	return fmt.Sprintf("A message %s %s%s%s was dropped: %s.", direction, d.Principal, client, topic, reason)
 }
 
-// raiseDrops raises or updates the alerts about the drops that are news.
+// raiseDrops raises or updates the alerts about new drops.
 func (s *Service) raiseDrops(ctx context.Context, newMinute bool) error {
 	var failures []error
 	for org, alerts := range s.drops.take(newMinute) {

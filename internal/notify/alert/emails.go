@@ -29,9 +29,8 @@ type EmailList struct {
 	Withheld rbac.Set
 }
 
-// Emails returns to which addresses the alerts of an organisation go.
-// A pager's address is its key, so somebody who may neither change the list nor read it in the
-// audit log sees only the domains.
+// Emails returns the addresses to which the alerts of an organisation go. A pager's address is also its secret,
+// so somebody who may neither change the list nor read it in the audit log sees only the domains.
 func (s *Service) Emails(ctx context.Context, a iam.Actor, org auth.OrgID) (list EmailList, err error) {
 	if err := s.Access.May(ctx, a, org, rbac.AlertRead, rbac.WholeOrg); err != nil {
 		return EmailList{}, err
@@ -67,7 +66,7 @@ func hasAddress(contacts []Contact, address string) bool {
 	return slices.ContainsFunc(contacts, func(c Contact) bool { return strings.EqualFold(c.Address, address) })
 }
 
-// SetEmails replaces to which addresses the alerts of an organisation go.
+// SetEmails replaces the addresses to which the alerts of an organisation go.
 func (s *Service) SetEmails(ctx context.Context, a iam.Actor, org auth.OrgID, all []string) (EmailList, error) {
 	if err := s.Access.May(ctx, a, org, rbac.AlertWrite, rbac.WholeOrg); err != nil {
 		return EmailList{}, err
@@ -134,8 +133,8 @@ func GetsEmails(ctx context.Context, tx *store.Tx, org auth.OrgID, address strin
 	return hasAddress(contacts, address), err
 }
 
-// MoveOldAddresses makes contacts of the lists that were stored in alert_setting, before format 18.
-// An organisation whose key is damaged keeps no other's from being moved.
+// MoveOldAddresses converts the lists that were stored in alert_setting, before format 18, into contacts. If one
+// organisation's key is damaged, the lists of the others are still moved.
 func MoveOldAddresses(ctx context.Context, db store.DB) error {
 	ctx = store.ForAll(ctx)
 	orgs, failed := store.Column[auth.OrgID](ctx, db, `SELECT org FROM alert_setting`)

@@ -46,7 +46,7 @@ func checkEvents(list string) error {
 	return nil
 }
 
-// eventPermissions says what it takes to read the data of an event, by the first part of its type.
+// eventPermissions has the permission needed to read the data of an event, by the first part of its type.
 var eventPermissions = map[string]rbac.Permission{
 	"artifact": rbac.ArtifactRead,
 	"rollout":  rbac.DeviceRead,
@@ -65,8 +65,8 @@ func mayReadEvent(allowed rbac.Set, event string) error {
 	return nil
 }
 
-// mayAddEvents checks that allowed covers each event that the patterns in after match and
-// those in before do not.
+// mayAddEvents checks that allowed covers each newly selected event: each that matches the patterns in after,
+// but not those in before.
 func mayAddEvents(allowed rbac.Set, before, after string) error {
 	for _, event := range events {
 		if !wants(after, event) || wants(before, event) {

@@ -9,15 +9,15 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Limits of deliveries in an hour. KeepMQ's own alerts count for the organisation, and are only kept beyond them.
-// Alarms count for each contact, and are bundled beyond them.
+// Limits on deliveries in an hour. KeepMQ's own alerts are counted per organisation; beyond the limit they are
+// stored but not sent. Alarms are counted per contact; beyond the limit they are bundled.
 const (
 	maxPerHour       = 200
 	maxHighPerHour   = 400 // so that a flood of lesser alerts holds back no urgent one
 	maxStormsPerHour = 600 // so that single alarms hold back no storm
 )
 
-// unsent is the alert that says so. It is sent in any case, and merged like any other.
+// unsent is the alert that reports unsent alerts. It is always sent, and is merged like any other alert.
 var unsent = Alert{Rule: "alert.unsent", Subject: "notifications",
 	Summary: fmt.Sprintf("More than %d e-mails and webhooks were due within an hour. Further alerts are stored but not sent, and storms wait; alerts of high severity are sent up to %d.",
 		maxPerHour, maxHighPerHour)}

@@ -17,7 +17,7 @@ func (c Contact) IsUnnamed() bool {
 	return c.Format == Email && c.Address != "" && strings.HasPrefix(c.Name, AddressPrefix)
 }
 
-// seesAddresses reports whether somebody may read the contacts' addresses. A pager's address is its key.
+// seesAddresses reports whether somebody may read the contacts' addresses. A pager's address is also its secret.
 func seesAddresses(allowed rbac.Set) bool {
 	return allowed.Has(rbac.AlertWrite) || allowed.Has(rbac.AuditRead)
 }
@@ -28,7 +28,7 @@ func (r *Recipient) labelByAddress(allowed rbac.Set) {
 	}
 }
 
-// LabelledFor returns the recipients with the address as the label of each unnamed one, if a may read addresses. It changes none of them.
+// LabelledFor returns the recipients, and labels each unnamed one with its address if the actor may read addresses. The originals are not changed.
 func (s *Service) LabelledFor(ctx context.Context, a iam.Actor, org auth.OrgID, all []*Recipient) ([]*Recipient, error) {
 	allowed, err := s.Access.AllowedForAll(ctx, a, org)
 	if err != nil {

@@ -52,10 +52,10 @@ func (s *Service) letter(p payload, r *Recipient, orgName string) mailqueue.Cont
 	return c
 }
 
-// plainWord matches the names of devices, the numbers and the times that cannot be taken for a host, a path or an e-mail address.
+// plainWord matches device names, numbers and times that cannot be mistaken for a host, a path or an e-mail address.
 var plainWord = regexp.MustCompile(`^\(?([\w:-]+|-?[\d,]+\.\d+)[).,]*$`)
 
-// wordsInLetter is mailqueue.Said for each word of a text. It adds no invisible characters where that is safe, since people copy them.
+// wordsInLetter is mailqueue.Said for each word of a text. It omits the invisible characters where that is safe, since people copy them.
 func wordsInLetter(text string) string {
 	words := strings.Fields(text)
 	for i, word := range words {
@@ -66,7 +66,7 @@ func wordsInLetter(text string) string {
 	return strings.Join(words, " ")
 }
 
-// listLetter writes what a person is told of alerts.
+// listLetter writes the e-mail that lists alerts for a person.
 func listLetter(all []data, orgName string) mailqueue.Content {
 	first := payload{Type: typeOpened, Data: all[0]}
 	if len(all) == 1 && all[0].Ended {

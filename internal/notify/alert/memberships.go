@@ -61,7 +61,7 @@ func (s *Service) checkMemberships(ctx context.Context) error {
 	return errors.Join(failed, s.Recheck(ctx, holds, endingRule, lapsedRule))
 }
 
-// hasTold reports whether the latest alert with a's rule and subject makes a needless.
+// hasTold reports whether the given alert is unnecessary because of the latest alert with the same rule and subject.
 func (s *Service) hasTold(ctx context.Context, a Alert, recurs bool) (bool, error) {
 	ctx = store.ForOrg(ctx, string(a.Org))
 	latest, err := store.Read(ctx, s.DB, func(tx *store.Tx) ([]Alert, error) {
@@ -79,7 +79,7 @@ func (s *Service) hasTold(ctx context.Context, a Alert, recurs bool) (bool, erro
 	return last.Summary == a.Summary && (last.State != Resolved || dismissed), nil
 }
 
-// membershipAlert only counts what runs, and gives the member's id, since reading alerts does not allow reading those names.
+// membershipAlert only counts the belongings, and gives only the member's id, since the permission to read alerts does not cover their names.
 func membershipAlert(m members.Lapsing, now time.Time) Alert {
 	a := Alert{Org: m.Org, Rule: lapsedRule, Subject: "person:" + m.Person}
 	running, end := access.CountBelongings(m.Running), m.Expires.UTC().Format(time.RFC3339)

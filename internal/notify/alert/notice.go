@@ -94,7 +94,7 @@ func (s *Service) chatMessage(p payload) chat.Message {
 
 var templateStates = map[string]string{typeOpened: "firing", typeResolved: "resolved", typeTest: "test"}
 
-// addFields gives a message what PagerDuty and templates need.
+// addFields adds the fields that PagerDuty and templates need to a message.
 func (p payload) addFields(m *chat.Message) {
 	d := p.Data
 	m.Key, m.Source, m.Resolved, m.Time = cmp.Or(d.ID, d.Subject), d.Subject, p.Type == typeResolved, p.Timestamp
@@ -131,7 +131,7 @@ func eventMessage(body string) (chat.Message, error) {
 	return chat.Message{Title: event.Type, Text: strings.Join(fields, ", ")}, nil
 }
 
-// request returns what d posts. p is what the receiver may get of its body, unless d carries an event.
+// request returns the request that d posts. Unless d carries an event, p is the part of its body that the receiver may get.
 func (s *Service) request(d Delivery, p payload, to chat.Destination, orgName string) (_ chat.Request, err error) {
 	var m chat.Message
 	switch {

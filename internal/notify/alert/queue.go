@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A payload is the body of a delivery. Without Routing, it is what a Standard webhook gets.
+// A payload is the body of a delivery. A Standard webhook gets the same, without Routing.
 type payload struct {
 	Type      string    `json:"type"`
 	Timestamp time.Time `json:"timestamp"`
@@ -18,7 +18,7 @@ type payload struct {
 	Routing   routing   `json:"routing,omitzero"`
 }
 
-// routing is what sending must know about why a message was queued.
+// routing records why a message was queued, for use when it is sent.
 type routing struct {
 	Late   bool `json:"late,omitempty"` // it was due later than its alert or alarm began, so that may be over
 	Link   bool `json:"link,omitempty"` // it may have a link that acknowledges
@@ -61,7 +61,7 @@ func (c *Contact) delivery() Delivery {
 	return d
 }
 
-// dueFrom returns when c is sent news of a type that is ready at some time.
+// dueFrom returns when a message of the given type is due for c, if it is ready at the given time.
 func (c *Contact) dueFrom(news string, ready time.Time) time.Time {
 	if news == typeOpened || news == typeResolved && !c.isProgram() {
 		return c.parsedHours().Next(ready)

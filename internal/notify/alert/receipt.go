@@ -93,7 +93,7 @@ func (s *Service) checkReceipt(ctx context.Context, d Delivery) error {
 	})
 }
 
-// statusOf returns the zero Status if there is nobody to ask any more.
+// statusOf fetches the status of d. It returns the zero Status if the service can no longer be asked.
 func (s *Service) statusOf(ctx context.Context, d Delivery) (chat.Status, error) {
 	p, _ := d.payload()
 	found, err := s.contactsByID(ctx, s.DB, d.Org, []string{d.Contact})

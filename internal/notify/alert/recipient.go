@@ -42,8 +42,8 @@ type Recipient struct {
 	hours     hours.Hours
 }
 
-// Recipients returns everybody who may be told of an organisation's alarms, by their labels. It checks no permission.
-// Do not call it in a transaction.
+// Recipients returns everybody who may be notified of an organisation's alarms, ordered by label. It checks no
+// permission. Do not call it in a transaction.
 func (s *Service) Recipients(ctx context.Context, org auth.OrgID) ([]*Recipient, error) {
 	contacts, err := readContacts(ctx, s.DB, org, `TRUE`)
 	if err != nil {
@@ -153,7 +153,7 @@ func (s *Service) destinationOf(r *Recipient) string {
 	return base64.RawURLEncoding.EncodeToString(s.Ring.MAC("alert/destination/1", []byte(r.Org), []byte(where))[:3])
 }
 
-// parsedHours returns c's hours. If their time zone has become unknown, it is told at any time.
+// parsedHours returns c's hours. If their time zone has become unknown, c is notified at any time.
 func (c *Contact) parsedHours() hours.Hours {
 	h, _ := hours.ParseZoned("hours", c.Hours)
 	return h
@@ -215,7 +215,7 @@ func (r *Recipient) checkRules(named map[string][]string) {
 	}
 }
 
-// checkLastDelivery warns of a message that has failed and still waits, or else if the latest that was attempted has not arrived.
+// checkLastDelivery warns if a message has failed and still waits, or else if the latest attempted message has not arrived.
 func (r *Recipient) checkLastDelivery(ctx context.Context, db store.DB) error {
 	const q = `SELECT ` + deliveryColumns + ` FROM alert_delivery
 		WHERE org = $1 AND target = $2 AND (state = 'delivered' OR last_error <> '' AND attempts > 0) AND state <> 'withdrawn'
@@ -229,10 +229,10 @@ func (r *Recipient) checkLastDelivery(ctx context.Context, db store.DB) error {
 	})
 }
 
-// Scoped reports whether r hears of only some devices.
+// Scoped reports whether r is notified about only some devices.
 func (r *Recipient) Scoped() bool { return r.reach.Limited() || len(r.Groups) > 0 || r.Where != "" }
 
-// Excludes says why r does not hear of a device, or returns "". A nil device is a topic, or one that was deleted.
+// Excludes says why r is not notified about a device, or returns "". A nil device stands for a topic or a deleted device.
 func (r *Recipient) Excludes(device *devices.Facts) string {
 	switch {
 	case !r.reach.Covers(device):
@@ -265,7 +265,7 @@ func (c *Contact) Declines(rule string, severity Severity) string {
 // Opens returns when r's hours next begin, or now if they have begun.
 func (r *Recipient) Opens(now time.Time) time.Time { return r.hours.Next(now) }
 
-// withheldFor returns the permissions whose details r does not get about a device, or with nil about the organisation.
+// withheldFor returns the permissions whose details are withheld from r for a device or, if the device is nil, for the organisation.
 func (r *Recipient) withheldFor(device *devices.Facts) rbac.Set {
 	if r.Excludes(device) != "" {
 		return withheldFrom(0)

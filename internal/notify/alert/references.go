@@ -54,7 +54,7 @@ func (s *Service) warnOfDeletion(ctx context.Context, tx *store.Tx, a iam.Actor,
 	return s.Access.WarnOfDependents(ctx, tx, a, removal)
 }
 
-// warnOfUnlisted says what depends on the listed addresses that are not among those which stay.
+// warnOfUnlisted warns of the items that depend on addresses which are being removed from the list.
 func (s *Service) warnOfUnlisted(ctx context.Context, tx *store.Tx, a iam.Actor, org auth.OrgID, staying []string) error {
 	listed, err := readContacts(ctx, tx, org, `origin = $2`, FromEmailList)
 	if err != nil {
@@ -71,8 +71,8 @@ func (s *Service) warnOfUnlisted(ctx context.Context, tx *store.Tx, a iam.Actor,
 	return nil
 }
 
-// followRename gives the new name of a contact to what refers to it. A configuration file says itself
-// what its other items refer to, so an apply only warns of those that keep the old name.
+// followRename updates the references to a renamed contact. A configuration file states the references of its
+// other items itself, so an apply only warns of those that keep the old name.
 func (s *Service) followRename(ctx context.Context, tx *store.Tx, a iam.Actor, old Contact, name string) error {
 	if name == old.Name {
 		return nil

@@ -36,7 +36,7 @@ func (s *Service) ReportRecipient(ctx context.Context, org auth.OrgID, name stri
 	return s.recipient(ctx, found[0])
 }
 
-// MemberRecipient returns a member as the recipient of her own report.
+// MemberRecipient returns a member as the recipient of their own report.
 func (s *Service) MemberRecipient(ctx context.Context, org auth.OrgID, person string) (*Recipient, error) {
 	return s.recipient(ctx, Contact{Org: org, Format: Email, Person: person})
 }

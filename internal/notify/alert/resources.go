@@ -99,13 +99,13 @@ func isImportable(c resource.Object) bool {
 	return c.Text("format") == Email || hasWholeURL(c)
 }
 
-// losesChoice reports whether a person must make a webhook or a listed address again, which would then get more than before.
+// losesChoice reports whether a person must recreate a webhook or a listed address, which would then get more notifications than before.
 func losesChoice(c resource.Object) bool {
 	byHand := c.Text("origin") == FromEmailList || c.Text("origin") == FromWebhooks && !hasWholeURL(c)
 	return byHand && (c.Text("gets") != GetsAll || c.Text("severity") != string(Low) || c.Has("rules") || c.Has("hours"))
 }
 
-// importContact leaves it disabled, as importWebhook does.
+// importContact imports a contact in the disabled state, as importWebhook does.
 func importContact(ctx context.Context, im resource.Importer, c resource.Object) error {
 	var made client.Contact
 	err := im.Call(ctx, http.MethodPost, "/contacts", resource.As[client.NewContact](c).With("disabled", true), &made)
@@ -120,7 +120,7 @@ func hasWholeURL(webhook resource.Object) bool {
 	return !webhook.Is("url_hidden") && (!webhook.Has("format") || webhook.Text("format") == "standard")
 }
 
-// importWebhook leaves it disabled, because the old server may still be sending the same alerts.
+// importWebhook imports a webhook in the disabled state, because the old server may still be sending the same alerts.
 func importWebhook(ctx context.Context, im resource.Importer, webhook resource.Object) error {
 	var made resource.Object
 	request := webhook.Only("choice", "events", "format", "name", "severity", "skip_cleared", "url").With("disabled", true)

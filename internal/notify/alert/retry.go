@@ -13,9 +13,9 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A destination that is away is probed with one of its messages, less than a minute after the last probe. While that
-// fails, its other messages are postponed with it. So an outage costs the same however much waits, and all of it is due
-// when the destination answers again.
+// An unavailable destination is probed with one of its messages, less than a minute after the last probe. While
+// that message fails, the destination's other messages are postponed with it. So the cost of an outage does not
+// depend on how many messages wait, and all of them become due when the destination answers again.
 
 // The pause after a failed attempt is the message's age, within these bounds.
 const (
@@ -34,7 +34,7 @@ const (
 	longestPauseForPeople   = 10 * time.Minute
 	longestPauseForPrograms = 6 * time.Hour
 
-	// resendEvery is how often contacts are checked whose messages wait for them to become usable.
+	// resendEvery is how often to check whether contacts with waiting messages have become usable.
 	resendEvery = 15 * time.Second
 )
 
@@ -46,7 +46,7 @@ const (
 	sentWithAnother    = 4 // it was folded into another message
 )
 
-// deadline returns when a delivery gets no further attempt.
+// deadline returns the time after which a delivery gets no further attempt.
 func deadline(created time.Time, attempts int64, now time.Time) time.Time {
 	if attempts+1 < minAttempts {
 		return now.Add(retryFor)
@@ -66,12 +66,12 @@ func markEnded(ctx context.Context, tx *store.Tx, d Delivery, mark int) error {
 	return store.Exec(ctx, tx, `UPDATE alert_delivery SET next_at = $3 WHERE org = $1 AND id = $2`, d.Org, d.ID, mark)
 }
 
-// correctsState reports whether a destination that lacks d may have a wrong idea of an alarm or a condition.
+// correctsState reports whether a destination that misses d may keep a wrong state of an alarm or a condition.
 func (d Delivery) correctsState() bool {
 	return d.Contact != "" && !d.IsReport() && (d.alarm != "" || d.FollowUp && d.Alert != "")
 }
 
-// answeredLately reports whether d's destination has taken another message within the last minute.
+// answeredLately reports whether d's destination has accepted another message within the last minute.
 func (s *Service) answeredLately(ctx context.Context, tx *store.Tx, d Delivery) (bool, error) {
 	const q = `SELECT id FROM alert_delivery WHERE org = $1 AND target = $2 AND id <> $3 AND state || '' = 'delivered' AND ended_at > $4
 		ORDER BY id DESC LIMIT 1`
@@ -79,8 +79,8 @@ func (s *Service) answeredLately(ctx context.Context, tx *store.Tx, d Delivery) 
 	return len(found) > 0, err
 }
 
-// postponeOthers has the other retries of d's destination wait for d's next attempt. With allMail, so do those of all the
-// organisation's e-mail. Nothing waits for a message that fails while its destination takes others.
+// postponeOthers makes the other retries of d's destination wait for d's next attempt. With allMail, the retries of all the
+// organisation's e-mail wait too. Nothing waits for a message that fails while its destination accepts other messages.
 func (s *Service) postponeOthers(ctx context.Context, tx *store.Tx, d Delivery, pause time.Duration, allMail bool) error {
 	until := s.Now().Add(pause).UnixMicro()
 	const q = `UPDATE alert_delivery SET next_at = $2 WHERE org = $1 AND state = 'waiting' AND last_error <> '' AND next_at < $2 AND `
@@ -94,7 +94,7 @@ func (s *Service) postponeOthers(ctx context.Context, tx *store.Tx, d Delivery, 
 	return store.Exec(ctx, tx, q+`target = $3`, d.Org, until, d.storedTarget(tx))
 }
 
-// retryNow makes everything due that a destination has missed.
+// retryNow makes all messages that a destination has missed due now.
 func (s *Service) retryNow(ctx context.Context, tx *store.Tx, d Delivery) error {
 	const due = `UPDATE alert_delivery SET next_at = $3 WHERE org = $1 AND target = $2 AND state = 'waiting' AND last_error <> '' AND next_at > $3`
 	if err := store.Exec(ctx, tx, due, d.Org, d.storedTarget(tx), s.Now().UnixMicro()); err != nil {
@@ -103,7 +103,7 @@ func (s *Service) retryNow(ctx context.Context, tx *store.Tx, d Delivery) error 
 	return s.resendRefused(ctx, tx, d)
 }
 
-// resendRefused has the messages sent again that d's destination has refused for good.
+// resendRefused arranges to resend the messages that d's destination has refused permanently.
 func (s *Service) resendRefused(ctx context.Context, tx *store.Tx, d Delivery) error {
 	const q = `UPDATE alert_delivery SET next_at = $4 WHERE state = 'failed' AND next_at = $3 AND org = $1 AND target || '' = $2`
 	n, err := store.Affected(ctx, tx, q, d.Org, d.storedTarget(tx), resendAfterSuccess, resendWhenUsable)
@@ -113,7 +113,7 @@ func (s *Service) resendRefused(ctx context.Context, tx *store.Tx, d Delivery) e
 	return err
 }
 
-// followEdit adapts what has not reached c yet to its new settings.
+// followEdit adapts c's undelivered messages to its new settings.
 func (s *Service) followEdit(ctx context.Context, tx *store.Tx, c *Contact, old Contact) error {
 	before, after := old.delivery(), c.delivery()
 	if before.Target != after.Target {
@@ -147,7 +147,7 @@ func redirect(ctx context.Context, tx *store.Tx, from, to Delivery) error {
 	return nil
 }
 
-// reschedule moves the messages that wait for c's hours. An all-clear that is held back because its condition flaps stays so.
+// reschedule moves the messages that wait for c's hours. An all-clear that is held back because its condition flaps stays held back.
 func (s *Service) reschedule(ctx context.Context, tx *store.Tx, c *Contact) error {
 	type held struct {
 		id       string

@@ -56,7 +56,7 @@ var contactSections = []resource.Section{{
 
 func hasHiddenAddress(c resource.Object) bool { return strings.HasPrefix(c.Text("address"), Hidden) }
 
-// refuseHidden keeps the placeholder out of a configuration file, from where it would replace the real address.
+// refuseHidden keeps the placeholder out of a configuration file, where it would replace the real address.
 func refuseHidden(_ context.Context, _ resource.API, c resource.Object) (resource.Object, error) {
 	if hasHiddenAddress(c) {
 		return nil, errs.E(errs.Denied, "the addresses of contacts are shown only to those with alert:write or audit:read")
@@ -64,7 +64,7 @@ func refuseHidden(_ context.Context, _ resource.API, c resource.Object) (resourc
 	return c, nil
 }
 
-// HasContact reports whether a contact has a name, also one that a configuration file is about to create. It checks no permission.
+// HasContact reports whether a contact with this name exists, or is about to be created by a configuration file. It checks no permission.
 func (s *Service) HasContact(ctx context.Context, org auth.OrgID, name string) (bool, error) {
 	if !safetext.IsLine(name, maxName) {
 		return false, nil
@@ -73,8 +73,8 @@ func (s *Service) HasContact(ctx context.Context, org auth.OrgID, name string) (
 	return len(found) > 0, outage.Wrap(err)
 }
 
-// StoredSecrets returns what the API's lists hide of a contact or a webhook, by field, for comparison with
-// a configuration file. It checks no permission.
+// StoredSecrets returns the fields of a contact or a webhook that the API's lists hide, for comparison with a
+// configuration file. It checks no permission.
 func (s *Service) StoredSecrets(ctx context.Context, org auth.OrgID, id string) (map[string]secret.String, error) {
 	ctx = store.ForOrg(ctx, string(org))
 	c, err := readContact(ctx, s.DB, org, id)

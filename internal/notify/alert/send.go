@@ -16,7 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// errWebhookDisabled is the failure of what is due for a disabled webhook. Its owner can resend that.
+// errWebhookDisabled is the failure of a message that is due for a disabled webhook. The owner can resend the message.
 var errWebhookDisabled = errs.E(errs.NotFound, "the webhook is disabled")
 
 // send makes one attempt, by the recipient's settings and rights as they are now. An errs.NotFound is final.
@@ -85,7 +85,7 @@ func (s *Service) addressee(ctx context.Context, d Delivery) (Contact, error) {
 	return found[0], nil
 }
 
-// prepare returns what r may get of a delivery now. The error may be a behind or a withdrawal.
+// prepare returns the part of a delivery that r may get now. The error may say that the message must wait, or is withdrawn.
 func (s *Service) prepare(ctx context.Context, d Delivery, r *Recipient, o *outcome) (payload, error) {
 	p, err := s.readPayload(d.body, 0)
 	if err != nil || p.Data.Rule == testRule || p.Type == typeConsent {
@@ -131,7 +131,7 @@ func (s *Service) prepareAlarm(ctx context.Context, p *payload, r *Recipient) er
 	if err != nil {
 		return err
 	}
-	// Whoever was told must hear of the end, or a pager's incident stays open. But a member's rights come first.
+	// Whoever was notified of the start must be notified of the end, or a pager's incident stays open. But a member's rights come first.
 	if reason := r.Excludes(now.Device); reason != "" && (p.Type == typeOpened || n.shown.unheard || r.Person != "") {
 		return withdrawal(reason)
 	}
@@ -198,7 +198,7 @@ func (s *Service) post(ctx context.Context, d Delivery, c Contact, p payload, o 
 	return err
 }
 
-// sendMail e-mails what write returns, with the organisation's name and logo.
+// sendMail e-mails the content that write returns, with the organisation's name and logo.
 func (s *Service) sendMail(ctx context.Context, d Delivery, r *Recipient, write func(orgName string) mailqueue.Content, files ...mail.File) error {
 	brand, err := store.Read(ctx, s.DB, func(tx *store.Tx) (mailqueue.Brand, error) { return mailqueue.ReadBrand(ctx, tx, d.Org) })
 	if err != nil {
@@ -213,7 +213,7 @@ func (s *Service) sendMail(ctx context.Context, d Delivery, r *Recipient, write 
 	if d.Kind != kindOwner && r.Origin != fromOperator && !d.AsksConsent() {
 		c.Unsubscribe = s.consentPath(unsubscribeLink, &r.Contact)
 	}
-	e, err := c.Render(d.ID, s.Server(), s.Now()) // mail programs sort by this date, and the text is of now
+	e, err := c.Render(d.ID, s.Server(), s.Now()) // mail programs sort by this date, and the text describes the present
 	if err != nil {
 		return err
 	}

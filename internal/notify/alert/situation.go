@@ -20,8 +20,8 @@ import (
 // maxGroupsShown is how many of a device's groups a message names.
 const maxGroupsShown = 5
 
-// A situation is what a message to a person says besides its stored notice. It is read when the message is sent,
-// and has only what the recipient may see.
+// A situation is the context that a message to a person gives in addition to its stored notice. It is read when
+// the message is sent, and has only data that the recipient may see.
 type situation struct {
 	Readings
 	DeviceLabel
@@ -33,7 +33,7 @@ type situation struct {
 
 	delayed bool           // the message is sent a while after what it reports
 	unheard bool           // it is an all-clear, and the recipient has not heard of the alarm
-	earlier []CurrentAlarm // the alarms that came and went unheard before this one
+	earlier []CurrentAlarm // earlier alarms that were raised and cleared without a notification
 
 	// These are for a count.
 	sample []string // a few devices, with their names and readings
@@ -43,7 +43,7 @@ type situation struct {
 	commandLine bool // the recipient can acknowledge with keepmq
 }
 
-// A DeviceLabel is how people know a device.
+// A DeviceLabel has the names by which people know a device.
 type DeviceLabel struct {
 	Name   string // its description; may be empty
 	Place  string
@@ -88,7 +88,7 @@ func (s *Service) LabelOf(ctx context.Context, r *Recipient, device *devices.Fac
 
 func (r *Recipient) mayReadDevice(device *devices.Facts) bool {
 	if r.Person == "" {
-		return r.MaySeeReadings(device) // of whoever set its destination, only that right is stored
+		return r.MaySeeReadings(device) // only this right is stored for whoever set the destination
 	}
 	return r.Excludes(device) == "" && devices.ReachOf(r.member, rbac.DeviceRead).Covers(device)
 }

@@ -42,7 +42,7 @@ func (x Storm) alert(org auth.OrgID, news string) Alert {
 	return a
 }
 
-// StormGrew raises or reopens the alert of a storm, within the caller's transaction. It tells nobody.
+// StormGrew raises or reopens the alert of a storm, within the caller's transaction. It notifies nobody.
 func (s *Service) StormGrew(ctx context.Context, tx *store.Tx, org auth.OrgID, x Storm) error {
 	a, now := x.alert(org, typeOpened), s.Now().UTC()
 	summary, err := sealed.AlertSummary.Seal(ctx, tx, a.Summary, org, a.ID)

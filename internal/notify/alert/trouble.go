@@ -42,7 +42,7 @@ type Trouble struct {
 	Subject string
 	Summary string    // it says since when
 	Ended   time.Time // zero: it lasts
-	// Outdone says that the alert of something worse covers it. It then raises none, but gets no all-clear either.
+	// Outdone says that the alert for a worse trouble covers this one. This trouble then raises no alert, but gets no all-clear either.
 	Outdone bool
 }
 
@@ -59,9 +59,9 @@ type trackedTrouble struct {
 
 // A TroubleSync keeps the stored alerts in line with the server's trouble. It belongs to one goroutine.
 //
-// It remembers trouble until both its alert and its all-clear are stored. So trouble that kept the database
-// from working is told afterwards, with its period. An alert from before its start stays if the same trouble
-// is reported within settleTime, and is resolved otherwise.
+// It remembers a trouble until both its alert and its all-clear are stored. So trouble that kept the database
+// from working is reported afterwards, with its period. An alert from before the TroubleSync's start stays open
+// if the same trouble is reported within settleTime, and is resolved otherwise.
 type TroubleSync struct {
 	s       *Service
 	tracked map[troubleKey]*trackedTrouble
@@ -94,7 +94,7 @@ func (y *TroubleSync) Update(ctx context.Context, current []Trouble) error {
 			known.Summary = t.Summary
 		}
 	}
-	// The administrators come first, since they can end it. After an error the database is likely to fail for the others too.
+	// Administrators come first, since they can end the trouble. After an error, the database is likely to fail for the others too.
 	for _, forAdministrators := range []bool{true, false} {
 		for key, t := range y.tracked {
 			if (t.Org == "") != forAdministrators {
@@ -162,7 +162,7 @@ func troubleAlert(ctx context.Context, tx *store.Tx, t Trouble) (a Alert, exists
 	return a, exists, err
 }
 
-// raiseUnlessKnown raises an alert, unless one about the same was raised within a day and is not resolved.
+// raiseUnlessKnown raises an alert, unless an alert about the same trouble was raised within a day and is not resolved.
 func (s *Service) raiseUnlessKnown(ctx context.Context, tx *store.Tx, a Alert) error {
 	const q = `SELECT EXISTS (SELECT 1 FROM alert WHERE ` + sameAlerts + ` AND state <> 'resolved' AND first_at > $5)`
 	known, err := store.Value[bool](ctx, tx, q, a.sameArgs(tx, s.Now().Add(-day).UnixMicro())...)
@@ -234,8 +234,8 @@ func (y *TroubleSync) resolveEarlier(ctx context.Context) error {
 	return nil
 }
 
-// administrator returns the contact by which d reaches an administrator, who need not be a member of its organisation.
-// It reports false unless d is about the server's trouble, and for somebody who is an administrator now.
+// administrator returns the contact through which d reaches an administrator, who need not be a member of d's
+// organisation. It returns false unless d is about the server's trouble and its recipient is an administrator now.
 func (s *Service) administrator(ctx context.Context, d Delivery) (Contact, bool, error) {
 	rules, err := store.Column[string](ctx, s.DB, `SELECT rule FROM alert WHERE org = $1 AND id = $2`, d.Org, d.Alert)
 	if err != nil || len(rules) == 0 || !slices.Contains(administratorRules, rules[0]) {

@@ -13,8 +13,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// SealOldURLs seals the URLs of webhooks that were stored in the clear, before format 13.
-// An organisation whose key is damaged keeps no other's from being sealed.
+// SealOldURLs seals the URLs of webhooks that were stored in the clear, before format 13. If one organisation's
+// key is damaged, the URLs of the others are still sealed.
 func SealOldURLs(ctx context.Context, db store.DB, ring *keyring.Ring) error {
 	ctx = store.ForAll(ctx)
 	old, err := view[Contact](ctx, db, `SELECT `+contactColumns+` FROM contact WHERE sealed_url = '' AND url <> ''`)

@@ -83,7 +83,7 @@ func withheldFrom(allowed rbac.Set) rbac.Set {
 	return protecting &^ allowed
 }
 
-// withheld is withheldFrom for what a may do in org now.
+// withheld is withheldFrom for the actor's present permissions in org.
 func (s *Service) withheld(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Set, error) {
 	allowed, err := s.Access.AllowedForAll(ctx, a, org)
 	if err != nil {

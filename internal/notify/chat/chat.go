@@ -145,12 +145,12 @@ var activeSequences = strings.NewReplacer(
 	"=?", "="+joiner+"?", // RFC 2047 words in a header
 )
 
-// Inert returns s on one line, with the sequences broken up that chat and mail programs
-// act on even in plain text. It looks the same.
+// Inert returns s on one line. It breaks up the sequences that chat and mail programs act on even in plain text.
+// The result looks the same.
 func Inert(s string) string { return activeSequences.Replace(safetext.Mask(s)) }
 
-// fit shortens s so that it has at most limit UTF-16 code units once escape has been
-// applied to each character. That is never fewer than the characters that services count.
+// fit shortens s so that it has at most limit UTF-16 code units once escape has been applied to each character.
+// No service counts more characters than there are code units.
 func fit(s string, limit int, escape func(rune) string) string {
 	var out strings.Builder
 	units, keep := 0, 0

@@ -49,8 +49,8 @@ var services = map[Format]service{
 	Template:  {fields: []string{"token", "template", "content_type"}, check: checkTemplate, write: template},
 }
 
-// Clean returns d without what pasting adds: surrounding spaces, a phone number's
-// punctuation, a byte order mark and CRLF. It is idempotent and fills in no defaults.
+// Clean removes the artefacts of pasting from d: surrounding spaces, a phone number's punctuation, a byte order
+// mark and CRLF. It is idempotent and fills in no defaults.
 func (d Destination) Clean() Destination {
 	for _, field := range []*string{&d.URL, &d.Token, &d.Account, &d.From, &d.To, &d.Template, &d.ContentType} {
 		*field = strings.TrimFunc(*field, invisible)
@@ -128,8 +128,7 @@ func (d Destination) Write(m Message) (Request, error) {
 
 // A Failure explains why a service refused a request.
 type Failure struct {
-	// Reason is the cause and the remedy, or empty if the refusal is not recognised.
-	// It takes nothing from the response but numbers.
+	// Reason is the cause and the remedy, or empty if the refusal is not recognised. It quotes only numbers from the response.
 	Reason string
 
 	// Final means not to retry: the message itself is refused, or its recipient has opted

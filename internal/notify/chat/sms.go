@@ -18,10 +18,9 @@ import (
 
 const twilioVersion = "/2010-04-01"
 
-// Twilio takes 1,600 characters, but bills by segment. A segment of a long message holds
-// 152 characters of the GSM-7 alphabet from a toll-free number, and one more from others. One character outside it turns
-// the whole message into UCS-2, with 66 per segment. A character that takes two units is not split between
-// segments, so each boundary may waste one.
+// Twilio accepts 1,600 characters, but bills by segment. A segment of a long message holds 152 characters of the GSM-7 alphabet
+// from a toll-free number, and 153 from other numbers. One character outside that alphabet turns the whole message into UCS-2,
+// with 66 per segment. A character that needs two units is not split between segments, so each boundary may waste one unit.
 const (
 	gsmLimit   = 2*152 - 1
 	ucs2Limit  = 4*66 - 3

@@ -45,7 +45,7 @@ var carrierErrors = map[int]string{
 	30034: "US carriers block senders that are not registered; register the number for A2P 10DLC at Twilio",
 }
 
-// ReadStatus interprets the response to a StatusRequest. It takes nothing from it but numbers.
+// ReadStatus interprets the response to a StatusRequest. It quotes only numbers from the response.
 func (d Destination) ReadStatus(response []byte) Status {
 	var message struct {
 		Status string `json:"status"`

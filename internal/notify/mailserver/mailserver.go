@@ -1,7 +1,7 @@
 // Package mailserver lets an administrator set up and test the SMTP server while KeepMQ runs.
 //
-// Whoever controls that server reads the links that reset passwords, so a change takes the same proof as
-// taking the installation's keys. A password or client secret is sealed, never returned, and sent only to the server that it was given for.
+// Whoever controls that server can read the links that reset passwords, so a change needs the same proof as exporting the
+// installation's keys. A password or client secret is sealed, never returned, and sent only to the server that it was given for.
 package mailserver
 
 import (
@@ -34,12 +34,12 @@ type Config struct {
 	DB     store.DB
 	Ring   mailqueue.Sealer
 	People *people.Service
-	// Sender sends all e-mail. If it is ready already, its settings are the configuration's, and stay.
+	// Sender sends all e-mail. If it is already ready, its settings come from the server's configuration, and are never replaced.
 	Sender *mail.Sender
 	Log    *slog.Logger
 }
 
-// A Service keeps the settings, and has the Sender follow them. It is safe for concurrent use.
+// A Service stores the settings, and applies them to the Sender. It is safe for concurrent use.
 type Service struct {
 	Config
 	inFile  bool
@@ -74,7 +74,7 @@ func (s *Service) stored(ctx context.Context) (account, error) {
 	return x, outage.Wrap(err)
 }
 
-// read returns the zero account if none is stored. So it does for a damaged one, which must not keep the server from starting.
+// read returns the zero account if none is stored, or if the stored one is damaged. Damage must not keep the server from starting.
 func (s *Service) read(ctx context.Context, tx *store.Tx) (x account, err error) {
 	rows, err := store.Column[[]byte](ctx, tx, `SELECT settings FROM mail_server`)
 	if err != nil || len(rows) == 0 {
@@ -144,7 +144,7 @@ func (s *Service) Set(ctx context.Context, a iam.Actor, to Settings, secrets Sec
 		if err := store.Exec(ctx, tx, q, sealed); err != nil {
 			return err
 		}
-		// Not the user name: some providers take their token as that too.
+		// The user name is left out, because some providers use their token as the user name too.
 		detail := map[string]any{"server_before": old.Server, "tls": x.TLS, "own_ca": x.CA != "", "other_account": x.Username != old.Username}
 		if x.UsesOAuth() {
 			detail["oauth"] = cmp.Or(x.Tenant, x.TokenURL)

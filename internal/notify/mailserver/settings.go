@@ -35,13 +35,13 @@ type Settings struct {
 	mail.OAuthClient
 }
 
-// Secrets are what an account signs in with: one of them, or none. An empty one keeps the stored one.
+// Secrets are the credentials with which an account signs in: one of them, or none. An empty secret keeps the stored one.
 type Secrets struct {
 	Password     secret.String
 	ClientSecret secret.String // of Settings.OAuthClient
 }
 
-// An account is all that is stored.
+// An account is the stored form of the settings and the secrets.
 type account struct {
 	Settings
 	Password     string `json:"password"`
@@ -85,8 +85,8 @@ func isHostAndPort(server string) bool {
 	return err == nil || hostName.MatchString(host)
 }
 
-// changed returns the account with new settings, or all their mistakes. An empty secret keeps the old one,
-// but only if nothing has changed that decides who gets to see it.
+// changed returns the account with new settings, or all mistakes in them. An empty secret keeps the old one, but
+// only if no setting has changed that determines who receives the secret.
 func (x account) changed(to Settings, secrets Secrets) (account, error) {
 	next := account{to.withDefaults(), secrets.Password.Reveal(), secrets.ClientSecret.Reveal()}
 	if next.Server == x.Server && next.Username == x.Username && next.CA == x.CA && next.OAuthClient == x.OAuthClient {
@@ -118,12 +118,12 @@ func (x account) changed(to Settings, secrets Secrets) (account, error) {
 	return next, mistakes.Err()
 }
 
-// isCA refuses a file that has a key too, because the CA is shown again.
+// isCA refuses a file that also has a key, because the CA is displayed later.
 func isCA(text string) bool {
 	return x509.NewCertPool().AppendCertsFromPEM([]byte(text)) && !strings.Contains(text, "PRIVATE KEY")
 }
 
-// sender returns a Sender that uses the account. That of the zero account is not ready.
+// sender returns a Sender that uses the account. The Sender of the zero account is not ready.
 func (x account) sender() (*mail.Sender, error) {
 	if x.Server == "" {
 		return new(mail.Sender), nil

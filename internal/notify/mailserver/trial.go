@@ -29,7 +29,7 @@ func (s *Service) Test(ctx context.Context, a iam.Actor, to string) error {
 	return s.sendTest(ctx, a, s.Sender, to)
 }
 
-// Try is Test with what Set would store. It changes nothing.
+// Try is Test with the settings that Set would store. It changes nothing.
 func (s *Service) Try(ctx context.Context, a iam.Actor, settings Settings, secrets Secrets, to string) error {
 	if err := s.mayChange(ctx, a); err != nil {
 		return err

@@ -5,7 +5,7 @@ import "net/url"
 // HiddenPart stands for the path and query of a URL. Many services put their key there.
 const HiddenPart = "/…"
 
-// ShownURL returns what anybody may see of a receiver's URL.
+// ShownURL returns the part of a receiver's URL that anybody may see.
 func ShownURL(address string) string {
 	u, err := url.Parse(address)
 	if err != nil {
