@@ -26,8 +26,8 @@ func overdue(problem string) alert.Alert {
 	return alert.Alert{Rule: "backup.overdue", Summary: problem}
 }
 
-// warn raises an alert in the server's first organisation. That may have members
-// who do not administer the server, so only the log names the place.
+// warn raises an alert in the server's first organisation. That organisation may have members who do not
+// administer the server, so only the log names the place.
 func (s *Service) warn(ctx context.Context, address string, a alert.Alert) {
 	if ctx.Err() != nil {
 		return // the server is stopping, which is the cause
@@ -64,7 +64,7 @@ func (s *Service) resolveAlerts(ctx context.Context) error {
 			if t.warrants(a) {
 				return true, nil
 			}
-			delete(s.warned, t.Address+a.Summary) // if it returns, that is news
+			delete(s.warned, t.Address+a.Summary) // if the problem returns, warn again
 		}
 		return false, nil
 	}

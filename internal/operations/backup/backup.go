@@ -75,7 +75,7 @@ type Config struct {
 	Skip     []string // patterns of the names in Dir that are not copied as files
 	// OpenPlace is place.Open, here or in another process.
 	OpenPlace func(context.Context, place.Access) (place.Place, error)
-	// Replacing runs replace, and makes other services forget what they know of org.
+	// Replacing runs replace, and makes other services drop their cached state of org.
 	Replacing func(ctx context.Context, org auth.OrgID, replace func() error) error
 }
 
@@ -85,7 +85,7 @@ type Service struct {
 	waiting chan *Job
 	wake    background.Signal    // a job may be waiting
 	schema  dump.Schema          // only Run uses it
-	warned  map[string]time.Time // the same; by place and alert
+	warned  map[string]time.Time // by place and alert; only Run uses it
 	gaps    sync.Map             // auth.OrgID to Gap
 
 	chunks chunkCaches // of the last backup; only Run uses it
@@ -157,7 +157,7 @@ func (s *Service) do(ctx context.Context, j *Job) {
 	close(j.ended)
 }
 
-// text gives the cause too, because only the server's administrators read it.
+// text returns the message of an error with its cause, which is safe because only the server's administrators read it.
 func text(err error) string {
 	if err == nil {
 		return ""

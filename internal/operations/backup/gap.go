@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A Gap is the time that the server has forgotten: from a backup to its restore, or from a standby's last news to its promotion.
+// A Gap is a period that the server has lost: from a backup to its restore, or from a standby's last update to its promotion.
 type Gap struct{ From, To time.Time }
 
 func newGap(backup time.Time) Gap { return Gap{backup, time.Now()} }

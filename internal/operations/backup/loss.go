@@ -21,7 +21,7 @@ type Loss struct {
 	Name string // of the organisation, if that is readable
 	What string
 
-	beforeBackup bool // the server had lost it already, so the backup itself is whole
+	beforeBackup bool // the server had already lost it, so the backup itself is intact
 }
 
 func (l Loss) String() string {
@@ -55,7 +55,7 @@ func (src *Source) leaveOut(org auth.OrgID, why string) {
 	src.partial = true
 }
 
-// Lost describes what the restore has found to be lost so far, one line for each thing.
+// Lost describes the losses that the restore has found so far, one on each line.
 func (src *Source) Lost() []string {
 	var lines []string
 	for _, l := range src.losses {
@@ -84,7 +84,7 @@ func (src *Source) checkLosses() error {
 	return &LossError{src.Lost()}
 }
 
-// Report returns what to tell the organisations that lost something, if any did.
+// Report returns the report for the organisations that lost data, and whether there are any.
 func (src *Source) Report() (corruption.Report, bool) {
 	r := corruption.Report{File: "backup", Problem: "the backup that was restored is damaged", To: src.Time}
 	for _, l := range src.losses {
@@ -163,8 +163,8 @@ func describePeriod(p tsdb.Period) string {
 	return "from " + from + " to " + to
 }
 
-// Advise adds the ways out to the failure of a restore of the backup taken at a time, if
-// damage caused it. in must have collected the Faults.
+// Advise adds possible remedies to the error of a restore, if damage caused it. The time taken identifies the
+// backup. The archive must have collected its Faults.
 func Advise(ctx context.Context, in archive.Archive, taken time.Time, err error) error {
 	if !archive.IsLost(err) {
 		return err

@@ -9,9 +9,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// files returns the files of the data folder, with the master key free of its protection: a backup
-// is encrypted already, and must outlast the key service. The key is read after the snapshot was
-// taken, and only gains generations, so it opens all rows.
+// files returns the files of the data folder, with the master key unprotected: a backup is already encrypted, and must remain usable
+// without the key service. The key is read after the snapshot was taken, and generations are only ever added to it, so it opens all rows.
 func (s *Service) files() archive.Records {
 	return func(add func(key, value []byte) error) error {
 		master, err := s.Ring.Master().Export()
@@ -26,7 +25,7 @@ func (s *Service) files() archive.Records {
 	}
 }
 
-// Protection describes the key service that the server had, or is "". A restored one has none.
+// Protection describes the key service that the server had, or is "". A restored server has no key service.
 func (src *Source) Protection() string { return src.parts[archive.Installation].about.Protection }
 
 // openRing opens the keys in the state of a backup of this installation.

@@ -18,10 +18,10 @@ import (
 
 const maxPlaces = 8
 
-// Values of target.Tokens that no place shows.
+// Values of target.Tokens that never appear in a place.
 const (
 	tokenRestored = "restored" // matches none
-	tokenPromoted = "promoted" // matches any, once: the former primary may have written after the standby's last news
+	tokenPromoted = "promoted" // matches any, once: the former primary may have written after the standby's last update
 )
 
 var (
@@ -32,8 +32,8 @@ var (
 	errRolledBack = errors.New("this server has gone back in time, or another copy of its data folder wrote here last; see: keepmq manual guides/snapshots")
 )
 
-// Create starts a backup to a place, which it remembers, or with nil to every known place.
-// With takeOver it writes where another copy of this server has written.
+// Create starts a backup to a place, and remembers the place. With a nil place, it backs up to every known
+// place. With takeOver it also writes to a place where another copy of this server has written.
 func (s *Service) Create(ctx context.Context, a iam.Actor, to *place.Access, takeOver bool) (Job, error) {
 	status, err := s.Status(ctx, a)
 	if err == nil && (to != nil || takeOver) {
@@ -115,8 +115,8 @@ func (s *Service) add(ctx context.Context, a iam.Actor, to place.Access, takeOve
 	})
 }
 
-// revokeHostKeys makes a known place refuse the host keys that to revokes, also if to
-// cannot replace its credentials.
+// revokeHostKeys makes a known place refuse the host keys that the given Access revokes, even if that Access
+// cannot replace the place's credentials.
 func (s *Service) revokeHostKeys(ctx context.Context, a iam.Actor, to place.Access) error {
 	if len(to.RevokedKeys) == 0 {
 		return nil
@@ -187,7 +187,7 @@ func (s *Service) claim(ctx context.Context, t *target, in archive.Archive, take
 	return expect(next)
 }
 
-// visit is enter for a backup, whose outcome it stores.
+// visit is enter for a backup. It also stores the outcome.
 func (s *Service) visit(ctx context.Context, t *target, takeOver bool, do func(archive.Archive) error) error {
 	err := s.enter(ctx, t, takeOver, do)
 	if failure := text(err); failure != t.Error && ctx.Err() == nil {
@@ -196,7 +196,7 @@ func (s *Service) visit(ctx context.Context, t *target, takeOver bool, do func(a
 	return err
 }
 
-// enter claims a place, deletes what is pending there, and runs do.
+// enter claims a place, carries out its pending deletions, and runs do.
 func (s *Service) enter(ctx context.Context, t *target, takeOver bool, do func(archive.Archive) error) error {
 	defer func() {
 		if len(t.Pending) > 0 {

@@ -22,7 +22,7 @@ const (
 	fileCheckTime = 10 * time.Second
 )
 
-// RecordPromotion gives every organisation the gap of a standby that was promoted at a time. That had everything up to
+// RecordPromotion records the gap of a promoted standby for every organisation. The standby had all data up to the time
 // complete, which is zero if unknown. Call it before clients are served. It can be repeated, and then keeps the gaps.
 func (s *Service) RecordPromotion(ctx context.Context, complete, at time.Time) error {
 	ctx = store.ForAll(ctx)
@@ -67,7 +67,7 @@ func (s *Service) recordGap(ctx context.Context, gap Gap, orgs []auth.OrgID, new
 	return s.loadGaps(ctx)
 }
 
-// takeOver does what concerns the whole installation.
+// takeOver does the steps that concern the whole installation.
 func (s *Service) takeOver(ctx context.Context, gap Gap) error {
 	return s.change(ctx, func(tx *store.Tx, set *settings) error {
 		for _, t := range set.Targets {

@@ -30,7 +30,7 @@ type replacement struct {
 	org               auth.OrgID
 	src               *Source
 	state             *sqlite.DB    // the backup's
-	ring              *keyring.Ring // the same
+	ring              *keyring.Ring // the backup's
 	messages, history archive.Records
 
 	small, large dump.Schema
@@ -76,7 +76,7 @@ func (r *replacement) plan(ctx context.Context) error {
 		return err
 	}
 	all = all.ForSQLite().Without("data_key") // its row is merged, not copied
-	// The current tables come with a new organisation's row, because a second attempt would leave them alone.
+	// The tables in current are restored with a new organisation's row, because a second attempt would leave them alone.
 	r.large, err = r.batches().Large(ctx, all.Without(current...), r.DB, r.state)
 	r.small = all.Without(r.large.Names()...)
 	r.closes = interrupted || len(r.large) > 0
@@ -139,7 +139,7 @@ func (r *replacement) inBatches(ctx context.Context) error {
 	return r.Registry.Ledger.RecordRights(ctx)
 }
 
-// announced runs a transaction, and then has every client checked again.
+// announced runs a transaction, and then triggers a new check of every client.
 func (r *replacement) announced(ctx context.Context, fn func(context.Context, *store.Tx) error) error {
 	return r.Registry.ChangeOutside(ctx, func() error {
 		defer r.Registry.Restored(r.org) // a commit that fails may have happened

@@ -21,7 +21,7 @@ func (src *Source) WriteFiles(ctx context.Context, dir string) error {
 	return essential("the master key may be lost, and nothing can be read without it", err)
 }
 
-// essential says why damage that a restore cannot work around stops it.
+// essential explains why a restore stops at damage that it cannot work around.
 func essential(reason string, err error) error {
 	if archive.IsLost(err) {
 		return fmt.Errorf("this backup cannot be restored: %s: %w", reason, err)
@@ -29,7 +29,7 @@ func essential(reason string, err error) error {
 	return err
 }
 
-// unsafeInPart is why the SQL state of a part is restored whole or not at all.
+// unsafeInPart explains why the SQL state of a part is restored completely or not at all.
 const unsafeInPart = "records are damaged, and restoring some of them could undo a revocation or lose a key"
 
 // LoadState restores the SQL state into a new SQLite file. It loads the rows into
@@ -132,7 +132,7 @@ func (src *Source) Finish(ctx context.Context, dir string, into Stores) error {
 	})
 }
 
-// fill restores what an organisation has outside the SQL state.
+// fill restores an organisation's data outside the SQL state.
 func (src *Source) fill(ctx context.Context, org auth.OrgID, dir string, into Stores) error {
 	sealer, err := into.Ring.Sealer(ctx, org)
 	if err != nil {

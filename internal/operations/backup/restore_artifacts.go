@@ -134,7 +134,7 @@ func (src *Source) searchOthers(ctx context.Context, r *fileRestore) error {
 	return nil
 }
 
-// openOther opens a part of another backup, or returns nil if no key at hand does.
+// openOther opens a part of another backup. It returns nil if none of the available keys opens it.
 func (src *Source) openOther(ctx context.Context, other archive.Backup, name string) *archive.Reader {
 	part, err := other.Open(name, src.parts[name].key)
 	if !errors.Is(err, archive.ErrDamaged) {

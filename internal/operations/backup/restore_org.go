@@ -14,8 +14,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// current lists the tables that a restore into a running server leaves alone: keys,
-// what shuts somebody out, what must happen only once, and what was used.
+// current lists the tables that a restore into a running server does not change: keys, records that shut
+// somebody out, records of actions that must happen only once, and records of use.
 var current = []string{"ca_org_authority", "lockout", "outside_revocation", "revoked_token", "support_access", "letter", "kept_answer", "usage_day",
 	"artifact_signer", "artifact_root", "artifact_root_state", "artifact_upload", "artifact_token", "artifact_download", "reading_import", "dashboard_link"}
 
@@ -76,7 +76,7 @@ func (s *Service) restoreOrg(ctx context.Context, a iam.Actor, src *Source, file
 	if p.about.Installation != s.installation() {
 		return errors.New("the backup is of another server; restore it into a new folder with --data")
 	}
-	// Its files are gone with it, which would look like damage.
+	// A deleted organisation's files are gone too, which would look like damage.
 	if err := s.DB.View(store.ForAll(ctx), func(tx *store.Tx) error { return refuseDeleted(ctx, tx, org) }); err != nil {
 		return err
 	}

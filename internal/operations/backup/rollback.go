@@ -16,9 +16,9 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// The token in a place reads SERIES.COUNT.RANDOM. Each claim counts up, and a server that does not know the series begins one.
-// So a higher count in the server's own series was written by a later state of this very server, which it has forgotten. A restored
-// copy has another series, and an old copy of the place a lower count.
+// The token in a place reads SERIES.COUNT.RANDOM. Each claim increments the count, and a server that does not know the
+// series begins a new one. So a higher count in the server's own series was written by a later state of this same server,
+// which it has lost. A restored copy of the server has another series, and an old copy of the place has a lower count.
 
 // rollbackCheckTime is how long a start waits for the places.
 const rollbackCheckTime = 5 * time.Second
@@ -33,7 +33,7 @@ func parseToken(token string) (series string, count uint64) {
 	return parts[0], count
 }
 
-// nextToken returns what replaces the token that a place shows.
+// nextToken returns the token that replaces the one found in a place.
 func (t *target) nextToken(found string) string {
 	series, count := parseToken(found)
 	own := false
@@ -92,7 +92,7 @@ func (s *Service) FindRollback(ctx context.Context) (*Rollback, error) {
 	return nil, nil
 }
 
-// rollbackWitness returns the address of a place if that knows of a rollback. Its next backup reports any error.
+// rollbackWitness returns the address of a place if the place shows evidence of a rollback. Errors are left for the next backup to report.
 func (s *Service) rollbackWitness(ctx context.Context, t *target) string {
 	p, err := s.OpenPlace(ctx, t.Access)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/ballast"
 )
 
-// smallObject is the size below which an object is written whatever is free. Deleting from backups needs such ones.
+// smallObject is the size below which an object is written regardless of the free space. Deleting from backups needs such small objects.
 const smallObject = 16 << 10
 
 // onDataDisk reports whether a place is a folder on the disk of the data folder.

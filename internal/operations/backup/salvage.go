@@ -16,8 +16,8 @@ const (
 	streamHistoryOutline  = "history outline"
 )
 
-// readMessages passes an organisation's sessions and messages to use. If a chunk is lost,
-// use fails, and is called again with all that can be saved.
+// readMessages passes an organisation's sessions and messages to the function use. If a chunk is lost, use
+// fails, and is called again with everything that can be salvaged.
 func (src *Source) readMessages(ctx context.Context, org auth.OrgID, scratch string, use func(archive.Records) error) error {
 	p := src.parts[string(org)]
 	err := use(p.Stream(ctx, streamMessages))

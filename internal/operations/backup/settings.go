@@ -143,7 +143,7 @@ func (s Stores) change(ctx context.Context, edit func(*store.Tx, *settings) erro
 	})
 }
 
-// note edits a place, and audits action unless that is empty.
+// note edits a place, and writes an audit record unless action is empty.
 func (s *Service) note(ctx context.Context, a iam.Actor, address, action string, detail map[string]any, edit func(*target)) error {
 	return s.change(ctx, func(tx *store.Tx, set *settings) error {
 		t, err := set.find(address)
@@ -251,7 +251,7 @@ func (s *Service) Forget(ctx context.Context, a iam.Actor, address string) error
 			return err
 		}
 		set.Targets = slices.DeleteFunc(set.Targets, func(x *target) bool { return x == t })
-		tx.Raise(store.Urgent) // it may be a thief's
+		tx.Raise(store.Urgent) // the place may belong to an attacker
 		return a.Record(ctx, tx, "", "backup.forget", address, map[string]any{"pending_deletions": len(t.Pending)})
 	})
 }

@@ -17,11 +17,11 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// rowsPerPace is how many rows are read between two looks at the clock.
+// rowsPerPace is how many rows are read between two checks of the clock.
 const rowsPerPace = 8
 
-// A snapshot is all stores at one moment. The SQL rows are spooled, because a transaction must not
-// stay open for a slow upload. A goroutine does that while the other stores are read.
+// A snapshot is the state of all stores at one moment. The SQL rows are spooled, because a transaction must not
+// stay open during a slow upload. A goroutine spools them while the other stores are read.
 type snapshot struct {
 	time     time.Time
 	messages engine.Snapshot
@@ -109,7 +109,7 @@ func (s *Service) fixMoment(ctx context.Context, tx *store.Tx, n *snapshot) ([]s
 	return orgs, nil
 }
 
-// spoolRows reads the rows of each part, and checks that each row is in one.
+// spoolRows reads the rows of each part, and checks that every row belongs to a part.
 func (n *snapshot) spoolRows(ctx context.Context, tx *store.Tx, schema dump.Schema, orgs []string) error {
 	missing, err := schema.Count(ctx, tx)
 	if err != nil {

@@ -64,7 +64,7 @@ func (s *Service) backUp(ctx context.Context, a iam.Actor, set *settings, t *tar
 		return err
 	}
 	unchecked = errors.Join(unchecked, s.reportMissing(ctx, t, in, set.Keep, x.Time))
-	// A survey reads every index, and a place that keeps all of them has ever more.
+	// A survey reads every index, and in a place that keeps all backups their number grows without limit.
 	survey = survey || !set.Keep.Forever || len(t.Damaged) > 0
 	locked, unpruned := s.prune(ctx, t, in, set.Keep, x.Time, survey)
 	if unpruned != nil {

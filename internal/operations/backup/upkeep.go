@@ -64,8 +64,7 @@ func (s *Service) noteDamage(ctx context.Context, t *target, found []archive.Dam
 	return s.note(ctx, system(), t.Address, "", nil, func(stored *target) { stored.Damaged = damaged })
 }
 
-// prune applies the retention after the backup of a time. With survey it first finds the
-// damaged backups.
+// prune applies the retention after the backup taken at the given time. With survey it first finds the damaged backups.
 func (s *Service) prune(ctx context.Context, t *target, in archive.Archive, keep archive.Retention, last time.Time, survey bool) (locked int, err error) {
 	if survey {
 		found, err := in.Survey(ctx, nil)
@@ -76,7 +75,7 @@ func (s *Service) prune(ctx context.Context, t *target, in archive.Archive, keep
 			return 0, err
 		}
 	}
-	if keep.Forever { // nothing expires, and Prune would read ever more indexes
+	if keep.Forever { // nothing expires, and Prune would read a growing number of indexes
 		return 0, nil
 	}
 	return in.Prune(ctx, keep, last, t.Damaged)
@@ -98,8 +97,8 @@ func (s *Service) verify(ctx context.Context, t *target, in archive.Archive) err
 	return errors.Join(v.Err(), err)
 }
 
-// shred erases the deleted organisations, and leaves in t.Pending those that it could not.
-// Object Lock is no failure: it only delays that.
+// shred erases the deleted organisations, and leaves those that it could not erase in t.Pending. Object Lock is
+// not a failure: it only delays the erasure.
 func (s *Service) shred(ctx context.Context, t *target, in archive.Archive) error {
 	var done, pending []string
 	var failure error

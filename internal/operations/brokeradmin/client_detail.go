@@ -57,7 +57,7 @@ func (d ClientDetail) PerSecond(count uint64) float64 {
 // RateSeconds returns the period that a connection's rates are averages of.
 func (d ClientDetail) RateSeconds() float64 { return max(d.Connection.Period.Seconds(), 1) }
 
-// A Throughput is what a connection has carried in one direction.
+// A Throughput is the traffic of a connection in one direction.
 type Throughput = broker.Throughput
 
 // InspectClient returns one client, connected or not, with a page of its subscriptions.

@@ -70,7 +70,7 @@ func (s *Service) clients(ctx context.Context, a iam.Actor, org auth.OrgID) ([]C
 	if err != nil {
 		return nil, err
 	}
-	var found []engine.Queue // the engine waits for the callback, so that only collects
+	var found []engine.Queue // the engine waits for the callback, so the callback only collects
 	err = s.cfg.Engine.EachQueue(ctx, org, func(q engine.Queue) { found = append(found, q) })
 	if err != nil {
 		return nil, err
@@ -166,7 +166,7 @@ func (s *Service) Disconnect(ctx context.Context, a iam.Actor, org auth.OrgID, d
 	drop := d.DropSession && c.Persistent
 	detail := map[string]any{"owner": c.Who.String(), "address": c.Address, "drop_session": drop}
 	if drop {
-		// It loses acknowledged messages, so it takes what deleting the queue takes.
+		// This loses acknowledged messages, so it needs the same permission as deleting the queue.
 		if err := s.cfg.Access.May(ctx, a, org, rbac.OrgWrite, rbac.WholeOrg); err != nil {
 			return Disconnected{}, err
 		}

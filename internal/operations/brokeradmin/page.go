@@ -10,7 +10,7 @@ import (
 
 // A sortKey is an item's place in a list. It is short enough for a cursor.
 type sortKey struct {
-	text   string // the start of what the list is sorted by
+	text   string // the start of the text by which the list is sorted
 	digest string // tells apart the items that have the same text
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// maxPreviewed bounds the clients of a preview of rules. Each takes a look at its account and its session.
+// maxPreviewed bounds the clients in a preview of rules. For each client, the preview reads its account and its session.
 const maxPreviewed = 1000
 
 // A NetworkPreview says how many of the connected clients network rules would disconnect.
@@ -37,7 +37,7 @@ type RulePreview struct {
 // A GrantForecast returns a client's grant before and after a change; nil if it would be refused.
 type GrantForecast = func(ctx context.Context, who auth.Principal, client string) (before, after *auth.Grant, err error)
 
-// connections returns those that a may see.
+// connections returns the connections that the actor may see.
 func (s *Service) connections(ctx context.Context, a iam.Actor, org auth.OrgID) ([]broker.Client, error) {
 	visible, err := s.cfg.Access.VisibleClients(ctx, a, org)
 	if err != nil {
@@ -71,7 +71,7 @@ func (s *Service) PreviewNetwork(ctx context.Context, a iam.Actor, org auth.OrgI
 	return p, err
 }
 
-// PreviewPolicies counts the connections that check refuses, among those that a may see.
+// PreviewPolicies counts the connections that the function check refuses, among those that the actor may see.
 func (s *Service) PreviewPolicies(ctx context.Context, a iam.Actor, org auth.OrgID, check func(auth.Ref) error) (PolicyPreview, error) {
 	var p PolicyPreview
 	all, err := s.connections(ctx, a, org)
@@ -83,7 +83,7 @@ func (s *Service) PreviewPolicies(ctx context.Context, a iam.Actor, org auth.Org
 	return p, err
 }
 
-// PreviewRules counts what a change of the shared topic rules would do to the connections that a may see.
+// PreviewRules counts the effects of a change of the shared topic rules on the connections that the actor may see.
 func (s *Service) PreviewRules(ctx context.Context, a iam.Actor, org auth.OrgID, forecast GrantForecast) (RulePreview, error) {
 	all, err := s.connections(ctx, a, org)
 	if err != nil {

@@ -24,7 +24,7 @@ const (
 	Missed      Outcome = "missed"      // offline, with QoS 0
 	Withheld    Outcome = "withheld"    // by the client's access rules
 	Full        Outcome = "full"        // its queue has no room
-	Blocked     Outcome = "blocked"     // another subscriber's full queue has the message refused
+	Blocked     Outcome = "blocked"     // the message is refused because another subscriber's queue is full
 	Conditional Outcome = "conditional" // it depends on who sends the message
 )
 
@@ -45,7 +45,7 @@ type Receivers struct {
 	Total, Offline, Full int64
 }
 
-// Receivers says who gets a message on a topic, among the clients that a may see.
+// Receivers says who gets a message on a topic, among the clients that the actor may see.
 func (s *Service) Receivers(ctx context.Context, a iam.Actor, org auth.OrgID, text string, p iam.Page) (Receivers, error) {
 	visible, err := s.cfg.Access.VisibleClients(ctx, a, org)
 	if err != nil {

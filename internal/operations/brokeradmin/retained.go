@@ -25,8 +25,8 @@ func parseFilter(text string) (topic.Filter, error) {
 	return f, nil
 }
 
-// ListRetained returns a page of the retained messages that match a filter and that a may
-// receive, sorted by topic, and the cursor of the next page.
+// ListRetained returns a page of the retained messages that match a filter and that the actor may receive,
+// sorted by topic. It also returns the cursor of the next page.
 func (s *Service) ListRetained(ctx context.Context, a iam.Actor, org auth.OrgID, filter string, p iam.Page) ([]engine.RetainedInfo, string, error) {
 	grant, err := s.cfg.Access.TopicGrant(ctx, a, org)
 	if err != nil {
@@ -60,7 +60,7 @@ func (s *Service) ListRetained(ctx context.Context, a iam.Actor, org auth.OrgID,
 	return page, "", nil
 }
 
-// topicCursor returns the position after a topic. Of a long one it has the start and a digest.
+// topicCursor returns the position after a topic. For a long topic, the cursor has only its start and a digest.
 func topicCursor(name string) string {
 	if len(name) <= maxCursorText {
 		return iam.Cursor("retained", encodeText(name), "")
@@ -68,8 +68,8 @@ func topicCursor(name string) string {
 	return iam.Cursor("retained", encodeText(name[:maxCursorText]), digest(name))
 }
 
-// topicAt returns the topic after which a page starts. If a long topic has been deleted, the
-// page starts at what is known of it, and so repeats messages rather than skips them.
+// topicAt returns the topic after which a page starts. If a long topic has been deleted, the page starts at the
+// known start of that topic, and so repeats messages rather than skips them.
 func (s *Service) topicAt(ctx context.Context, org auth.OrgID, f topic.Filter, p iam.Page) (string, error) {
 	start, sum, err := position(p, "retained")
 	if err != nil || sum == "" {

@@ -17,12 +17,11 @@ import (
 // deleteBatch is how many deletions share a wait for the disk.
 const deleteBatch = 500
 
-// DeleteRetained deletes the retained messages that match a filter and that a may receive.
-// It returns their number once the deletion is durable; with dryRun it only counts. Unless a
-// may delete all of them, it deletes none.
+// DeleteRetained deletes the retained messages that match a filter and that the actor may receive. It returns their number
+// once the deletion is durable; with dryRun it only counts. Unless the actor may delete all of them, it deletes none.
 //
-// It publishes an empty retained message on each topic in a's name, as an MQTT client would.
-// Subscribers therefore learn of it, which is how Home Assistant drops an entity.
+// It publishes an empty retained message on each topic in the actor's name, as an MQTT client would. Subscribers
+// therefore learn of the deletion, which is how Home Assistant drops an entity.
 func (s *Service) DeleteRetained(ctx context.Context, a iam.Actor, org auth.OrgID, filter string, dryRun bool) (int, error) {
 	grant, err := s.cfg.Access.TopicGrant(ctx, a, org)
 	if err != nil {
@@ -74,7 +73,7 @@ func (s *Service) deletable(ctx context.Context, grant *auth.Grant, filter strin
 
 // clear empties some topics. It returns how many are durably empty, and the first error.
 func (s *Service) clear(ctx context.Context, a iam.Actor, grant *auth.Grant, names []topic.Name) (int, error) {
-	// A long deletion must not outlast the rights for it.
+	// A long deletion must stop when the actor loses the rights for it.
 	grant, err := s.cfg.Access.TopicGrant(ctx, a, grant.Principal().Org)
 	if err != nil {
 		return 0, err
@@ -100,7 +99,7 @@ func (s *Service) clear(ctx context.Context, a iam.Actor, grant *auth.Grant, nam
 	return deleted, failure
 }
 
-// publishRetained takes the way of a client's message, so that a home's rules apply. It calls done once.
+// publishRetained sends a message along the same path as a client's message, so that a home's rules apply. It calls done once.
 func (s *Service) publishRetained(ctx context.Context, grant *auth.Grant, m *engine.Message, done func(error)) {
 	if err := grant.Allow(auth.Publish, m.Topic); err != nil {
 		done(err)

@@ -58,7 +58,7 @@ func (s *Service) SetRetained(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	}
 }
 
-// checkProperties refuses what the broker would not take from a client, and no subscriber could read.
+// checkProperties refuses properties that the broker would not accept from a client, and that no subscriber could read.
 func checkProperties(r NewRetained) error {
 	p := r.Properties
 	size := len(p.ContentType.Or("")) + len(p.ResponseTopic.Or("")) + len(p.CorrelationData)

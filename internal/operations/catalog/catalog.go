@@ -69,8 +69,8 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/mapper"
 )
 
-// Resources has them all. A package stands after those with the parents of its parts, and after
-// those whose steps of the same phase must come before its own.
+// Resources lists all resources. A package comes after the packages that declare the parents of its parts, and
+// after those whose steps of the same phase must run before its own.
 var Resources = slices.Concat(
 	orgs.Resources,
 	branding.Resources,
@@ -131,7 +131,7 @@ var Resources = slices.Concat(
 	cluster.Resources,
 )
 
-// What all resources declare, in the order of Resources.
+// The declarations of all resources, in the order of Resources.
 var (
 	Parts      = collect(func(r resource.Resource) []resource.Part { return r.Export })
 	Reminders  = collect(func(r resource.Resource) []resource.Reminder { return r.ToDo })
@@ -148,7 +148,7 @@ func collect[T any](of func(resource.Resource) []T) (all []T) {
 	return all
 }
 
-// Steps returns the steps of an import, in the order in which it takes them.
+// Steps returns the steps of an import, in the order in which they run.
 func Steps() []resource.Step {
 	steps := collect(func(r resource.Resource) []resource.Step { return r.Import })
 	slices.SortStableFunc(steps, func(a, b resource.Step) int { return cmp.Compare(a.Phase, b.Phase) })

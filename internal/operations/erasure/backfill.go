@@ -62,7 +62,7 @@ func (s *Service) eachAlarmSource(ctx context.Context, org auth.OrgID, fn func([
 	}
 }
 
-// addOrphans adds those of sources that have the form of a device's name, but are none.
+// addOrphans adds those sources that have the form of a device's name, but name no existing device.
 func (s *Service) addOrphans(ctx context.Context, org auth.OrgID, sources []string, orphans map[string]bool) error {
 	var names []records.DeviceName
 	for _, source := range sources {

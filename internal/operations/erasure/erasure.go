@@ -1,8 +1,8 @@
-// Package erasure removes what deleted devices leave behind, across the stores and tables of all packages.
+// Package erasure removes the data that deleted devices leave behind, across the stores and tables of all packages.
 //
-// An erasure begins with one transaction, which deletes the device with the rows that depend on it,
-// and marks its tombstone as pending. Every later step can be repeated, and the mark goes last.
-// The tombstone is also pending when its id is reused, and after a hand-over, for the retained messages alone.
+// An erasure begins with one transaction, which deletes the device with the rows that depend on it, and marks
+// its tombstone as pending. Every later step can be repeated, and the mark is removed last. A tombstone also
+// becomes pending when its id is reused, and after a hand-over; then only the retained messages are removed.
 package erasure
 
 import (
@@ -26,7 +26,7 @@ import (
 // finishWithin is how long a request waits for an erasure.
 const finishWithin = 20 * time.Second
 
-// A Config is what a Service works with. All fields are required.
+// A Config holds the dependencies of a Service. All fields are required.
 type Config struct {
 	DB      store.DB
 	Devices *devices.Service
@@ -50,7 +50,7 @@ type DeviceErasure struct {
 	Remains []string `json:"remains" doc:"Where something about the device may still be."`
 }
 
-// remains is what no erasure reaches.
+// remains lists the data that no erasure can remove.
 var remains = []string{
 	"Backups and exports from before now, until they expire or you delete them.",
 	"The audit log, the records for incidents and the server's log: its id, its addresses, and what was done with it.",
@@ -96,8 +96,8 @@ func (s *Service) Erase(ctx context.Context, a iam.Actor, org auth.OrgID, d reco
 	return report, nil
 }
 
-// EraseMany is Erase for the devices of a bulk job, which share the work. It returns why each was
-// refused, or nil. After an error, all of them are to be tried again.
+// EraseMany is Erase for the devices of a bulk job, which share the work. For each device it returns the reason
+// for a refusal, or nil. After an error, all of them must be tried again.
 func (s *Service) EraseMany(ctx context.Context, a iam.Actor, org auth.OrgID, all []records.DeviceName) ([]error, error) {
 	ctx = iam.ForOrg(ctx, org)
 	refusals := make([]error, len(all))

@@ -18,7 +18,7 @@ import (
 // atOnce is how many tombstones share one search of the retained messages and the alerts.
 const atOnce = 200
 
-// Run finishes what requests, crashes and earlier releases have left, until ctx ends.
+// Run finishes the work that requests, crashes and earlier releases have left unfinished, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
 	background.Run(ctx, s.Log, background.Job{
 		Do:      s.finishAll,
@@ -40,7 +40,7 @@ func (s *Service) finishAll(ctx context.Context) error {
 	return err
 }
 
-// Finish works off the pending tombstones of an organisation.
+// Finish processes the pending tombstones of an organisation.
 func (s *Service) Finish(ctx context.Context, org auth.OrgID) error {
 	return s.inTurn(ctx, org, func() error { return s.finish(iam.ForOrg(ctx, org), org) })
 }
@@ -81,7 +81,7 @@ func (s *Service) finish(ctx context.Context, org auth.OrgID) error {
 	}
 }
 
-// markDone leaves those pending that have changed since they were read.
+// markDone clears the pending mark of tombstones, except for those that have changed since they were read.
 func (s *Service) markDone(ctx context.Context, org auth.OrgID, all []records.Tombstone) error {
 	const q = `UPDATE device_tombstone SET pending = 0 WHERE org = $1 AND source = $2 AND deleted_at = $3 AND pending = $4`
 	return s.DB.Update(ctx, func(tx *store.Tx) error {

@@ -37,7 +37,7 @@ func (s *Service) removeRetained(ctx context.Context, org auth.OrgID, all []reco
 	results := make(chan error, len(names))
 	// Metadata goes last: after a crash, it is needed again to find the rest.
 	for _, name := range slices.Backward(names) {
-		// It has expired, and so reaches no subscriber, who could take it for an empty command.
+		// The message has already expired, so it reaches no subscriber, who could mistake it for an empty command.
 		m := &engine.Message{Org: org, Topic: name, QoS: 1, Retain: true, Expires: time.Unix(1, 0), NeverRefused: true}
 		m.From = auth.Principal{Org: org, Kind: auth.System, ID: "erasure"}
 		s.Engine.Publish(ctx, m, func(err error) { results <- err })

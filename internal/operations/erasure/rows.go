@@ -13,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// eraseRows erases what neither a foreign key nor a devices.SetAside has removed, as the resources declare it.
+// eraseRows erases the rows that neither a foreign key nor a devices.SetAside has removed, as the resources declare them.
 func eraseRows(ctx context.Context, tx *store.Tx, org auth.OrgID, t records.Tombstone) error {
 	typ, id, _ := strings.Cut(t.Source, ":")
 	device := resource.ErasedDevice{Org: org, Type: typ, ID: id, Until: math.MaxInt64}

@@ -1,8 +1,8 @@
 // Package handover gives a device to another customer in one step, across the registry, the credentials and the message store.
 //
-// The hand-over and the new token are one transaction. Certificates are revoked before it, so a crash leaves none valid that
-// should not be. Retained messages are removed after it, which package erasure repeats until it succeeds. So a request that
-// got no answer can be sent again.
+// The hand-over and the new token are one transaction. Certificates are revoked before it, so a crash cannot
+// leave a certificate valid that should be revoked. Retained messages are removed after it; package erasure
+// repeats that until it succeeds. So a request that got no answer can be sent again.
 package handover
 
 import (

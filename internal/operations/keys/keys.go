@@ -40,13 +40,13 @@ type Topology interface {
 	HoldNodes() (release func(), err error)
 	// Refresh returns when all processes use the stored key of org or, for "", all stored keys.
 	Refresh(ctx context.Context, org auth.OrgID) error
-	// HasStandby reports whether there are replicas that may lag, each store by itself.
+	// HasStandby reports whether there are standby replicas, in which each store may lag independently.
 	HasStandby() bool
-	// AwaitStandby returns when those have all that is committed, and at once if there are none.
+	// AwaitStandby returns when the standby replicas have all committed data, or at once if there are none.
 	AwaitStandby(ctx context.Context) error
 }
 
-// Config is what a Service works with.
+// Config holds the dependencies of a Service.
 type Config struct {
 	DB   store.DB
 	Ring *keyring.Ring

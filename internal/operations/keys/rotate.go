@@ -85,7 +85,7 @@ func (s *Service) rotateAll(ctx context.Context, a iam.Actor, p *keyring.Protect
 	return s.status(ctx)
 }
 
-// prepare finds what would stop a rotation half way.
+// prepare checks for problems that would stop a rotation half way.
 func (s *Service) prepare(ctx context.Context, p *keyring.Protection) error {
 	if err := s.eachNode(func(n Node) error { return n.Try(ctx, p) }); err != nil {
 		return err
@@ -93,7 +93,7 @@ func (s *Service) prepare(ctx context.Context, p *keyring.Protection) error {
 	return s.checkReachable(ctx, "")
 }
 
-// checkReachable returns an error unless all that must learn of a new key of org, or for "" of any, can do so now.
+// checkReachable returns an error unless everything that must learn of a new key of org is reachable now. "" stands for any key.
 func (s *Service) checkReachable(ctx context.Context, org auth.OrgID) error {
 	if err := s.Topology.AwaitStandby(ctx); err != nil {
 		return err
@@ -174,7 +174,7 @@ func (s *Service) RotateOrg(ctx context.Context, a iam.Actor, org auth.OrgID) (k
 	return s.Ring.Info(ctx, org)
 }
 
-// refresh has the other processes use keys that were just committed.
+// refresh makes the other processes use keys that were just committed.
 func (s *Service) refresh(ctx context.Context, org auth.OrgID) error {
 	if err := s.Topology.Refresh(ctx, org); err != nil {
 		return errs.Wrap(errs.Unavailable, err, "the new keys are stored, but a part of the server may still use the old ones; repeat the command")
@@ -194,8 +194,8 @@ func (s *Service) eachNode(do func(Node) error) error {
 	return errors.Join(failures...)
 }
 
-// failed tells an administrator the outcome and its whole cause. It is no outage of the server,
-// so clients must not retry by themselves.
+// failed reports the outcome and its full cause to an administrator. It is not an outage of the server, so
+// clients must not retry automatically.
 func failed(outcome string, cause error) error {
 	return errs.E(errs.Conflict, "%s: %s", outcome, strings.ReplaceAll(cause.Error(), "\n", "; "))
 }

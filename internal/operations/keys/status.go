@@ -21,7 +21,7 @@ type Status struct {
 	Protection      keyring.Protection
 	Nodes           []NodeStatus
 	Problems        []string // each with its remedy
-	Warnings        []string // what works now, and will not for ever
+	Warnings        []string // things that work now, but will stop working
 }
 
 // NodeStatus describes one copy of the master key.
@@ -31,7 +31,7 @@ type NodeStatus struct {
 	keyring.Condition
 }
 
-// Status has every node unlock its file, as it would at a start.
+// Status makes every node unlock its file, as it would at a start.
 func (s *Service) Status(ctx context.Context, a iam.Actor) (Status, error) {
 	if err := a.MayAdminister(); err != nil {
 		return Status{}, err

@@ -45,7 +45,7 @@ func (s *Service) Run(ctx context.Context) {
 	})
 }
 
-// logLocked reports whether a node that runs could not start again, and whether one could not be asked.
+// logLocked reports whether a running node would be unable to start again, and whether a node could not be asked.
 func (s *Service) logLocked(ctx context.Context) (found, away bool) {
 	for _, n := range s.checkNodes(ctx) {
 		away = away || n.Away
@@ -57,8 +57,8 @@ func (s *Service) logLocked(ctx context.Context) (found, away bool) {
 	return found, away
 }
 
-// raise alerts the server's first organisation. That may have members who do not administer
-// the server, so the alert has no details.
+// raise alerts the server's first organisation. That organisation may have members who do not administer the
+// server, so the alert has no details.
 func (s *Service) raise(ctx context.Context) error {
 	if s.Alerts == nil {
 		return nil

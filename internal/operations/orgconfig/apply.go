@@ -29,8 +29,8 @@ const (
 	batchSize = 100
 )
 
-// Apply makes the next changes, if all that remain are among those of a plan. It asks for the caller
-// before each change, so that a revocation stops it.
+// Apply makes the next changes, provided that all remaining changes are in the plan. It authenticates the caller
+// again before each change, so that a revocation stops it.
 func (s *Service) Apply(ctx context.Context, caller func() (iam.Actor, error), org auth.OrgID, in Input, planned []string) (ConfigurationResult, error) {
 	a, err := caller()
 	if err != nil {
@@ -168,7 +168,7 @@ func (c *comparison) noteWarnings(x *change, answer resource.Object) {
 	}
 }
 
-// readBack completes the mark of an item with what the server has made of it.
+// readBack reads an item back from the server, and completes its mark with the result.
 func (c *comparison) readBack(ctx context.Context, x *change, guard *audit.Unchanged) error {
 	if x.entry == nil {
 		return nil

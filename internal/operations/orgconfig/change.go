@@ -16,7 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// What a change does.
+// The actions of a change.
 const (
 	Create = "create"
 	Update = "update"
@@ -72,7 +72,7 @@ func (c *change) withInline() resource.Object {
 	return fields
 }
 
-// changeID identifies a change by what it finds and what it leaves.
+// changeID identifies a change by the item's state before and after it.
 func (s *session) changeID(c *change) string {
 	return s.digest(c.kind.fullName(), c.name, c.before.content(), c.withInline())
 }
@@ -116,7 +116,7 @@ func (s *session) send(ctx context.Context, c *change) (answer resource.Object, 
 	return answer, err
 }
 
-// body returns the request that leaves exactly c.after: what the file omits goes back to its default.
+// body returns the request that results in exactly c.after: fields that the file omits go back to their defaults.
 func (c *change) body(op operation) resource.Object {
 	k := c.kind
 	before, defaults := c.before.content(), k.defaults()
@@ -151,7 +151,7 @@ func (c *change) body(op operation) resource.Object {
 	return body
 }
 
-// refersTo returns the items that some fields name. A field refers to a kind if it is called like its items or like its section.
+// refersTo returns the items that some fields name. A field refers to a kind if it has the name of the kind's items or of its section.
 func refersTo(kinds []*kind, fields resource.Object) (keys []itemKey) {
 	var visit func(n *yaml.Node, k *kind)
 	visit = func(n *yaml.Node, k *kind) {

@@ -23,12 +23,12 @@ type comparison struct {
 	marks    map[itemKey]mark
 	live     map[*kind]map[string]*live // the sections that were read
 	changes  []*change                  // in the order in which they must be made
-	unmark   []itemKey                  // what no longer comes from a file
+	unmark   []itemKey                  // the items that no longer come from a file
 	notes    []string
 	versions map[string]string // see ConfigurationPlan
 }
 
-// compare leaves the mistakes that it finds in the comparison's document.
+// compare records the mistakes that it finds in the comparison's document.
 func (s *Service) compare(ctx context.Context, a iam.Actor, org auth.OrgID, in Input) (*comparison, error) {
 	x, err := s.open(ctx, a, org)
 	if err != nil {
@@ -58,7 +58,7 @@ func (s *Service) compare(ctx context.Context, a iam.Actor, org auth.OrgID, in I
 			}
 		}
 	}
-	if c.doc.count() > 0 { // what seems to be missing may be in a part that could not be read
+	if c.doc.count() > 0 { // an item that seems to be missing may be in a part that could not be read
 		return c, nil
 	}
 	return c, c.findRemoved(ctx)

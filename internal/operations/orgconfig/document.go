@@ -16,7 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
-// The keys at the top of a file that are no sections.
+// The keys at the top of a file that are not sections.
 const (
 	nameKey = "name" // of the configuration
 	orgKey  = "org"  // the only organisation that the file may be applied to
@@ -36,7 +36,7 @@ type itemKey struct {
 
 func (k itemKey) String() string { return k.kind.title(k.name) }
 
-// An entry is an item as a file wants it.
+// An entry is the desired state of an item, as a file describes it.
 type entry struct {
 	itemKey
 	file     string
@@ -50,7 +50,7 @@ type entry struct {
 	formerName string
 }
 
-// A document is what all files say together.
+// A document is the combined content of all files.
 type document struct {
 	kinds   []*kind
 	profile string
@@ -178,7 +178,7 @@ func (d *document) readName(n *yaml.Node) {
 	d.name = n.Value
 }
 
-// allows reports whether the files may be applied to an organisation, and otherwise has the mistake.
+// allows reports whether the files may be applied to an organisation. If not, it records the mistake.
 func (d *document) allows(org auth.OrgID, name string) bool {
 	for _, p := range d.pins {
 		wanted := p.node.Value

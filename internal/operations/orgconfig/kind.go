@@ -14,7 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
-// A kind is a section with what the OpenAPI document says about it.
+// A kind is a section together with its description in the OpenAPI document.
 type kind struct {
 	resource.Section
 	parent   *kind
@@ -34,7 +34,7 @@ type operation struct {
 	body   *schema
 }
 
-// openAPI is what this package reads of the API's document.
+// openAPI is the part of the API's document that this package reads.
 type openAPI struct {
 	Paths      map[string]map[string]resource.Object `json:"paths"`
 	Components struct {
@@ -139,7 +139,7 @@ func kindNamed(kinds []*kind, name string) *kind {
 	return nil
 }
 
-// listed reports whether a list of words has one.
+// listed reports whether a space-separated list contains a word.
 func listed(words, word string) bool { return slices.Contains(strings.Fields(words), word) }
 
 // path returns the route of one item. id is that of the item or of its parent, escaped.

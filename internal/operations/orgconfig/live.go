@@ -13,11 +13,11 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
-// A live is an item as the organisation has it.
+// A live is the current state of an item in the organisation.
 type live struct {
 	itemKey
 	id       string          // in its route
-	instance string          // tells it from an earlier item of the same name
+	instance string          // distinguishes it from an earlier item of the same name
 	answer   resource.Object // of the API
 	fields   resource.Object // canonical, and with its secrets
 	secrets  []string        // the fields that the API hides
@@ -115,7 +115,7 @@ func (s *session) readAgain(ctx context.Context, key itemKey) (*live, error) {
 	return all[key.name], err
 }
 
-// liveOf returns nil for an answer that is no configuration.
+// liveOf converts an answer of the API to an item. It returns nil for an answer that is not configuration.
 func (s *session) liveOf(ctx context.Context, k *kind, answer resource.Object) (l *live, err error) {
 	if k.When != nil && !k.When(answer) {
 		return l, nil
@@ -137,7 +137,7 @@ func (s *session) liveOf(ctx context.Context, k *kind, answer resource.Object) (
 	return l, err
 }
 
-// withSecrets replaces what an answer has in the secret fields with what is stored.
+// withSecrets replaces the secret fields of an answer with their stored values.
 func (s *session) withSecrets(ctx context.Context, l *live, fields resource.Object) (resource.Object, error) {
 	read := s.Secrets[l.kind.Name]
 	if read == nil {

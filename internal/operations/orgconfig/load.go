@@ -114,7 +114,7 @@ func (in Input) add(name string, stdin io.Reader) (err error) {
 	return in.addFolder(name, []fs.FileInfo{info})
 }
 
-// addFolder follows links, which a Kubernetes ConfigMap consists of. open has the folder and those that lead to it.
+// addFolder follows links, because a Kubernetes ConfigMap consists of them. The parameter open has the folder and those that lead to it.
 func (in Input) addFolder(folder string, open []fs.FileInfo) error {
 	entries, err := os.ReadDir(folder)
 	if err != nil {

@@ -24,8 +24,8 @@ type mark struct {
 	file          string
 	created       bool   // by an apply, so --prune may delete it
 	instance      string // see live; until a new item is first read, createdBefore and a time
-	// equivalent is the digest of what the file said and what the server made of it, if they differ.
-	// That pair is no difference. A child has a mark only for this.
+	// equivalent is the digest of the file's value and the value that the server stored for it, if they differ. That
+	// pair does not count as a difference. A child has a mark only for this purpose.
 	equivalent string
 }
 
@@ -40,7 +40,7 @@ type ConfiguredItem struct {
 	Prunable      bool   `json:"prunable" doc:"An apply created it, so one with prune may delete it."`
 }
 
-// Items lists what comes from files, in some sections or in all, as far as the actor may read it.
+// Items lists the items that come from files, in some sections or in all, as far as the actor may read them.
 func (s *Service) Items(ctx context.Context, a iam.Actor, org auth.OrgID, sections ...string) ([]ConfiguredItem, error) {
 	if err := s.Access.May(ctx, a, org, rbac.OrgRead, rbac.WholeOrg); err != nil {
 		return nil, err
@@ -210,7 +210,7 @@ func (s *session) writeMark(ctx context.Context, tx *store.Tx, key itemKey, m ma
 	return store.Exec(ctx, tx, q, s.org, key.kind.fullName(), key.name, m.configuration, m.file, m.created, m.instance, m.equivalent)
 }
 
-// deleteMark deletes those of the item's children too.
+// deleteMark deletes the mark of an item, and the marks of its children.
 func (s *session) deleteMark(ctx context.Context, tx *store.Tx, key itemKey) error {
 	const q = `DELETE FROM configured_item WHERE org = $1 AND section = $2 AND name = $3`
 	for _, k := range append([]*kind{key.kind}, key.kind.children...) {

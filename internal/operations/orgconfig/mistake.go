@@ -45,7 +45,7 @@ func (d *document) failAt(e *entry, path, format string, a ...any) {
 	d.report(e.file, e.nodeAt(path).Line, e.String()+": "+fmt.Sprintf(format, a...))
 }
 
-// redact removes secrets from a message of the API. Replacing a very short one would give it away.
+// redact removes secrets from a message of the API. It leaves a very short secret, since replacing that would reveal it.
 func (d *document) redact(message string) string {
 	const shortest = 4
 	for _, value := range d.secrets {
@@ -85,8 +85,8 @@ func (e *entry) nodeAt(path string) *yaml.Node {
 // numberedItem matches the start of a message about an item of a list, such as "panel 2: ".
 var numberedItem = regexp.MustCompile(`^(\w+) (\d+): `)
 
-// lineOf returns the line that a service's message is about: that of the list item and the field
-// that it begins with, or of a value that it quotes, or else the entry's first.
+// lineOf returns the line that a service's message is about. That is the line of the list item and the field
+// with which the message begins, or of a value that it quotes, or else the entry's first line.
 func (e *entry) lineOf(message string) int {
 	path := ""
 	for match := numberedItem.FindStringSubmatch(message); match != nil; match = numberedItem.FindStringSubmatch(message) {

@@ -168,7 +168,7 @@ func (c *comparison) dependencies(x *change) []itemKey {
 	return keys
 }
 
-// include adds changes to a set, with all that they need.
+// include adds changes to a set, with all changes that they need.
 func include(set map[*change]bool, changes []*change) {
 	for _, x := range changes {
 		if !set[x] {

@@ -11,8 +11,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
-// findRemoved deals with the items that earlier applies took from these files, and that they no longer have.
-// Deletions come last, and each before what it may refer to.
+// findRemoved handles the items that earlier applies took from these files, but that the files no longer have.
+// Deletions come last, and each comes before the deletion of the items that it may refer to.
 func (c *comparison) findRemoved(ctx context.Context) error {
 	given, absent := map[string]bool{}, map[string]bool{}
 	for file := range c.in.Files {
@@ -68,7 +68,7 @@ func (c *comparison) removed(ctx context.Context, key itemKey, now *live) error 
 	return nil
 }
 
-// checkUnused refuses to delete what a remaining item refers to. That item would stop working, or be deleted with it.
+// checkUnused refuses to delete an item that a remaining item refers to. The remaining item would stop working, or be deleted too.
 func (c *comparison) checkUnused(ctx context.Context) error {
 	deleted := map[itemKey]bool{}
 	for _, x := range c.changes {

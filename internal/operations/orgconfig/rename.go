@@ -18,8 +18,8 @@ func (d *document) readFormerName(e *entry) {
 	}
 }
 
-// followRename finds the item of an entry under another name, and moves it to the entry's name in all.
-// That is the entry's former name, or the one that somebody has given the item since it was applied.
+// followRename finds the item of an entry under another name, and moves it to the entry's name in the map all.
+// The other name is the entry's former name, or the name that somebody has given the item since it was applied.
 // The name then differs like any other field, and an ordinary update changes it.
 func (c *comparison) followRename(e *entry, all map[string]*live) {
 	if !e.kind.Renamable || all[e.name] != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
-// What a comparison shows in place of a secret.
+// The texts that a comparison shows in place of a secret.
 const (
 	hiddenValue    = "(hidden)"
 	newHiddenValue = "(hidden, new value)"
@@ -127,7 +127,7 @@ func (c *change) lines() ([]string, error) {
 	return lines, nil
 }
 
-// withDefaults writes out the defaults that the other side of a change departs from.
+// withDefaults writes out the default of each field for which the other side of a change has a different value.
 func (k *kind) withDefaults(fields, other resource.Object) resource.Object {
 	for name, value := range k.defaults() {
 		if fields[name] == nil && other[name] != nil {

@@ -66,7 +66,7 @@ type session struct {
 	allowed []string // the actor's permissions
 }
 
-// open refuses an account that is limited to groups. It sees only a part of each setting, and must not take that for the whole.
+// open refuses an account that is limited to groups. Such an account sees only a part of each setting, and must not treat that as the whole.
 func (s *Service) open(ctx context.Context, a iam.Actor, org auth.OrgID) (*session, error) {
 	if err := s.Access.May(ctx, a, org, rbac.OrgRead, rbac.WholeOrg); err != nil {
 		return nil, err

@@ -93,7 +93,7 @@ func (d *document) readReferred(label string, s *schema, r reference, n *yaml.No
 // choiceFields choose devices, and all of them if they are left out.
 const choiceFields = "type group device where"
 
-// lacksValue reports whether a field is empty as after a slip or an unset variable, and would silently get its default.
+// lacksValue reports whether a field is empty, as after a typing mistake or an unset variable, and would silently get its default.
 func lacksValue(field string, n *yaml.Node) bool {
 	if listed(choiceFields, field) {
 		return isNull(n) || n.Kind == yaml.ScalarNode && strings.TrimSpace(n.Value) == ""

@@ -20,7 +20,7 @@ const (
 	MaxFiles    = 450     // files and references
 	maxExpanded = 8 << 20 // bytes with each alias and reference written out
 	maxDepth    = 100
-	nodeCost    = 16 // what a value counts towards maxExpanded, besides its text
+	nodeCost    = 16 // the cost of a value towards maxExpanded, in addition to its text
 )
 
 // parse returns the documents of a file.

@@ -76,7 +76,7 @@ func (s *Service) Loads(ctx context.Context, actor iam.Actor) []health.Partition
 	return s.hideKeys(ctx, actor, Describe(ctx, s.engine, s.groups()))
 }
 
-// hideKeys removes the keys of organisations whose topics are not for the actor's eyes. Running the server gives no right to those.
+// hideKeys removes the keys of organisations whose topics the actor may not see. Administering the server gives no right to see topics.
 func (s *Service) hideKeys(ctx context.Context, actor iam.Actor, all []health.Partition) []health.Partition {
 	for i, p := range all {
 		if p.HotKey != "" && s.access.May(ctx, actor, auth.OrgID(p.Org), rbac.EventReceive, rbac.WholeOrg) != nil {

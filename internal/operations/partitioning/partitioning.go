@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	// applyPatience is how long a request waits for its change. That goes on afterwards.
+	// applyPatience is how long a request waits for its change. The change continues afterwards.
 	applyPatience = 10 * time.Second
 
 	// The pause is estimated from these; docs/design/partitions.md has the measurement.
@@ -35,7 +35,7 @@ const (
 	pausePerByte   = 50 * time.Nanosecond
 )
 
-// Cluster is what a Service needs to know of one.
+// Cluster is the part of a cluster that a Service needs.
 type Cluster interface {
 	Groups() int
 	// HistoryGroups is 0 until every node is upgraded.
@@ -107,7 +107,7 @@ func (s *Service) CreateOrg(ctx context.Context, actor iam.Actor, o records.Org)
 	return o, err
 }
 
-// Set stores a change of partitions. What is nil stays as it is. Call Start or Apply once that is committed.
+// Set stores a change of partitions. A nil argument leaves that setting unchanged. Call Start or Apply after the commit.
 func (s *Service) Set(ctx context.Context, actor iam.Actor, org auth.OrgID, count *int, key *string) error {
 	if err := s.permit(actor); err != nil {
 		return err
@@ -126,7 +126,7 @@ func (s *Service) Apply(ctx context.Context) {
 	s.supervisor.Await(ctx)
 }
 
-// isDue reports whether a layout is not yet what an organisation should have.
+// isDue reports whether a layout still differs from the one that an organisation should have.
 func isDue(o records.Org, layout engine.Layout) bool {
 	return layout.Paused || layout.Next > 0 || o.Partitions > layout.Partitions() || o.Partitions == layout.Count && o.PartitionBy != layout.Key
 }
@@ -145,7 +145,7 @@ func (s *Service) reconcile(ctx context.Context) error {
 			s.problems.Delete(o.ID)
 		}
 	}
-	loads, err := s.engine.Loads(ctx) // the next pass asks the groups that are away
+	loads, err := s.engine.Loads(ctx) // the next pass asks the unreachable groups
 	s.idle = err == nil && len(loads) == 0
 	for _, load := range loads {
 		if !slices.ContainsFunc(wanted, func(o records.Org) bool { return o.ID == load.Org }) {

@@ -23,8 +23,8 @@ func (s *Service) update(ctx context.Context, fn func(*store.Tx) error) error {
 	})
 }
 
-// erase removes a deleted person's traces, and then the note that this is to be done. Every step
-// can be repeated. A value that cannot be read keeps the note, and nothing else, from being removed.
+// erase removes a deleted person's traces, and then the note that the erasure is pending. Every step can be
+// repeated. If a value cannot be read, the note stays, but everything else is removed.
 func (s *Service) erase(ctx context.Context, known identifiers) error {
 	skipped := s.eraseTexts(ctx, &known)
 	if skipped != nil && !errors.Is(skipped, sealed.ErrSkipped) {

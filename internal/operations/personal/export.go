@@ -26,8 +26,8 @@ import (
 //go:embed README.txt
 var readme string
 
-// Export checks that a may have the data of who, an id or an e-mail address, and records that
-// a got it. It returns the function that writes the ZIP file.
+// Export checks that the actor may have the data of a person, named by id or e-mail address, and records that
+// the actor got it. It returns the function that writes the ZIP file.
 func (s *Service) Export(ctx context.Context, a iam.Actor, who string) (func(context.Context, io.Writer) error, error) {
 	p, err := s.People.Managed(ctx, a, who)
 	if err != nil {
@@ -197,8 +197,8 @@ func (s *Service) writeAudit(ctx context.Context, archive *zip.Writer, person st
 	return s.Audit.About(ctx, person, func(r audit.Record) error { return encoder.Encode(ownPart(r, person)) })
 }
 
-// ownPart returns an audit record without what is about somebody else, or names an organisation's
-// things. Whoever exports may have no right to read those, or no longer.
+// ownPart returns an audit record without the details that are about somebody else, or that name an
+// organisation's resources. Whoever exports may never have had the right to read those, or may have lost it.
 func ownPart(r audit.Record, person string) object {
 	acted, concerned := names(r.Actor, person), names(r.Target, person)
 	part := object{"time": r.Time, "org": r.Org, "action": r.Action, "by_you": acted, "about_you": concerned}

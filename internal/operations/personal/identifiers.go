@@ -13,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// identifiers are what a person's traces are found by. Their JSON is stored. Addresses are the
+// identifiers are the values by which a person's traces are found. Their JSON is stored. The addresses are the
 // present and former ones, in lower case.
 type identifiers struct {
 	ID     string
@@ -88,14 +88,14 @@ func (s *Service) trace(ctx context.Context, p records.Person) (*traces, error) 
 			return nil, err
 		}
 		for _, r := range found {
-			t.noteEmail(r.Detail["email"], r.Detail["mailed"] == true) // a mailed code was to be had nowhere else
+			t.noteEmail(r.Detail["email"], r.Detail["mailed"] == true) // a mailed code was available nowhere else
 		}
 	}
 	return t, nil
 }
 
-// identify collects a person's identifiers. It leaves out an address that somebody else has now,
-// and a name in an organisation that has a namesake.
+// identify collects a person's identifiers. It leaves out an address that somebody else has now, and a name that
+// another member of the same organisation has too.
 func (s *Service) identify(ctx context.Context, p records.Person) (identifiers, error) {
 	t, err := s.trace(ctx, p)
 	if err != nil {
@@ -165,7 +165,7 @@ func (k identifiers) hasEmail(org, address string) bool {
 	return slices.Contains(k.Emails, address) || slices.Contains(k.Orgs, org) && slices.Contains(k.Claimed, address)
 }
 
-// terms returns texts of which an audit record has one if it names the person.
+// terms returns search terms. Every audit record that names the person contains at least one of them.
 func (k identifiers) terms() []string {
 	all := slices.Concat([]string{strings.ToLower(k.ID)}, k.Emails, k.Claimed)
 	for _, called := range k.Names {
@@ -185,8 +185,8 @@ var (
 	fullName = regexp.MustCompile(`^\pL[\pL\pM.'-]*( [\pL\pM.'-]+)+$`)
 )
 
-// withoutEmails replaces the person's addresses in a text of an organisation, but not longer ones
-// that contain them. The installation's own texts tell of every account, so all addresses count there.
+// withoutEmails replaces the person's addresses in a text of an organisation, but not longer addresses that
+// contain them. The installation's own texts cover every account, so all of the person's addresses count there.
 func (k identifiers) withoutEmails(org, text string) string {
 	if !strings.Contains(text, "@") {
 		return text

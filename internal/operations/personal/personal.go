@@ -32,7 +32,7 @@ const (
 	retryEvery = time.Minute
 )
 
-// A Config is what a Service works with. All fields are required.
+// A Config holds the dependencies of a Service. All fields are required.
 type Config struct {
 	DB     store.DB
 	People *people.Service
@@ -44,7 +44,7 @@ type Config struct {
 type Service struct {
 	Config
 	wake    background.Signal
-	erasing sync.Mutex // held by whoever works off the table erasure
+	erasing sync.Mutex // held while the table erasure is processed
 }
 
 // New returns a Service, which needs Run.
@@ -57,7 +57,7 @@ type Deletion struct {
 	Erased    bool   `json:"erased" doc:"Their traces in texts and in the audit log are gone too. If false, the server is still removing them."`
 }
 
-// Delete deletes the account of who, an id or an e-mail address. present is a's own password, if a has one.
+// Delete deletes the account of a person, named by id or e-mail address. The parameter present is the actor's own password, if there is one.
 func (s *Service) Delete(ctx context.Context, a iam.Actor, who string, present secret.String) (Deletion, error) {
 	p, err := s.People.Managed(ctx, a, who)
 	if err != nil {

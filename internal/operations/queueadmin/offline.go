@@ -15,7 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// maxExamples is how many of the sessions that it selects a bulk deletion names.
+// maxExamples is how many of the selected sessions a bulk deletion names.
 const maxExamples = 20
 
 // An OfflineFilter selects offline sessions. A session must match every field that is set, and at least one must be set.
@@ -49,7 +49,7 @@ func (s *Service) DeleteOffline(ctx context.Context, a iam.Actor, org auth.OrgID
 	if dryRun || len(ids) == 0 {
 		return selected, nil
 	}
-	// The record comes first, so that no message is dropped off the record.
+	// The audit record is written first, so that no message is dropped without a record.
 	detail := map[string]any{"sessions": selected.Sessions, "messages": selected.Messages, "offline_seconds": int64(filter.For / time.Second)}
 	if filter.User != "" {
 		detail["user"] = filter.User

@@ -17,7 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// Check reads everything in s, in its copy control and in the other groups, and counts it in r.
+// Check reads everything in s, in its copy of the control group and in the other groups, and counts it in r.
 func (s *State) Check(ctx context.Context, control *replica.Copy, groups cluster.Copies, r *cluster.DrillReport) error {
 	if err := s.checkRegistry(ctx, r); err != nil {
 		return err

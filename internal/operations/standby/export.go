@@ -72,8 +72,8 @@ type exporter struct {
 	continued bool
 }
 
-// Export writes what s, its copy control and the other groups hold from a time on. It goes on after
-// a failure, and lists that in the summary.
+// Export writes all data from a given time on: that of s, of its copy of the control group, and of the other
+// groups. It continues after a failure, and lists the failure in the summary.
 func (s *State) Export(ctx context.Context, control *replica.Copy, groups cluster.Copies, what Export) (Summary, error) {
 	root, err := os.OpenRoot(what.Folder)
 	if err != nil {
@@ -163,7 +163,7 @@ func (x *exporter) records(ctx context.Context, file string, revocations bool, w
 	})
 }
 
-// orgFile returns the name of an organisation's file. Each has a folder that can be handed to it.
+// orgFile returns the name of an organisation's file. Each organisation has its own folder, which can be handed to it.
 func orgFile(org auth.OrgID, name string) string { return path.Join("orgs", string(org), name) }
 
 // A messageLine is a line of queued.jsonl or retained.jsonl.

@@ -1,4 +1,4 @@
-// Package standby reads copies of a region's data: it checks them in a drill, and exports what only a
+// Package standby reads copies of a region's data: it checks them in a drill, and exports the data that only a
 // former primary has. It starts no service, so nothing is delivered, forwarded or mailed.
 package standby
 
@@ -59,7 +59,7 @@ func Open(ctx context.Context, master *keyring.Master, db store.DB) (*State, err
 	return s, err
 }
 
-// inPostgres reports whether DB is outside the control group, and so of another moment.
+// inPostgres reports whether DB is outside the control group, and so reflects a different point in time.
 func (s *State) inPostgres() bool {
 	_, ok := s.DB.(*postgres.Server)
 	return ok
@@ -74,7 +74,7 @@ func (s *State) knows(org auth.OrgID) bool {
 	return found
 }
 
-// notes says what was left out because of knows.
+// notes describes the data that was left out because knows returned false.
 func (s *State) notes() (all []string) {
 	for _, org := range slices.Sorted(maps.Keys(s.unknown)) {
 		all = append(all, fmt.Sprintf("The data of organisation %s was left out: it was deleted, or is newer than the registry.", org))
@@ -82,8 +82,8 @@ func (s *State) notes() (all []string) {
 	return all
 }
 
-// eachMessage decrypts the messages of a group, as embedded.ReadStored does. A failure in
-// one organisation does not keep it from the others.
+// eachMessage decrypts the messages of a group, as embedded.ReadStored does. After a failure in one
+// organisation, it continues with the others.
 func (s *State) eachMessage(ctx context.Context, from *replica.Copy, visit func(*engine.SessionID, *engine.Message) error) error {
 	partitions, failures := embedded.StoredPartitions(from.DB())
 	for _, id := range partitions {

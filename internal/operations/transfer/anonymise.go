@@ -10,8 +10,8 @@ import (
 // emailAddress leaves out characters that are rare in addresses, and would reach into a topic or an escape.
 var emailAddress = regexp.MustCompile(`[\pL\pN][\pL\pN._%+-]*(?:@|%40)[\pL\pN-]+(?:\.[\pL\pN-]+)*\.\pL{2,}`)
 
-// A masker replaces each e-mail address with a made-up one. An address always gets the same, so
-// that what refers to an MQTT user or a topic still does.
+// A masker replaces each e-mail address with a made-up one. An address always gets the same replacement, so that
+// references to an MQTT user or a topic stay valid.
 type masker struct{ known map[string]string }
 
 func (m *masker) text(text string) string {
@@ -29,7 +29,7 @@ func (m *masker) text(text string) string {
 	})
 }
 
-// jsonEscape matches an escape in a JSON string, which text must not take for the start of an address.
+// jsonEscape matches an escape in a JSON string, which the method text must not mistake for the start of an address.
 var jsonEscape = regexp.MustCompile(`\\(?:u....|.)`)
 
 // json masks a JSON text, and leaves all else in it as it is.

@@ -175,5 +175,5 @@ func (a *Archive) unknownFiles() []string {
 	})
 }
 
-// isEarly reports whether a release made the export that did not list its omissions, nor say which members were shut out.
+// isEarly reports whether the export is from an early release, which listed neither its omissions nor which members were shut out.
 func (a *Archive) isEarly() bool { return len(a.Manifest.LeftOut) == 0 }

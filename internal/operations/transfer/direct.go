@@ -12,9 +12,9 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
-// This file reads from the services what our own API does not show. Most of that is reached only by Watson's.
+// This file calls the services directly, for data that our own API does not show. Only Watson's API reaches most of that data.
 
-// readers give the lines of the parts of which the API does not have all, or would be too slow.
+// readers produce the lines of the parts for which the API is incomplete or too slow.
 var readers = map[string]func(ctx context.Context, x *export, write func(object) error) error{
 	"channels":           readChannels,
 	"members":            readMembers,

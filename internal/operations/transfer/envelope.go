@@ -18,10 +18,10 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 )
 
-// The secrets of an export are encrypted in two layers. Batches of them, each small enough for one request, are
-// sealed with AES-GCM under a random key. That key, in the envelope, is encrypted to the receiving server with
-// HPKE (RFC 9180). Its context is the organisation's id and a digest of all other files. So it opens on no
-// other server, for no other organisation, and not after any change to the export.
+// The secrets of an export are encrypted in two layers. Batches of secrets, each small enough for one request,
+// are sealed with AES-GCM under a random key. That key, in the envelope, is encrypted to the receiving server
+// with HPKE (RFC 9180). Its context is the organisation's id and a digest of all other files. So the envelope
+// opens only on that server, only for that organisation, and only if the export is unchanged.
 
 const (
 	secretsFile  = "secrets.txt" // a batch in base64 on each line

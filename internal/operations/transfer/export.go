@@ -32,7 +32,7 @@ import (
 //go:embed README.txt
 var readme string
 
-// An Exporter writes exports, and takes in the secrets of other servers' exports.
+// An Exporter writes exports, and receives the secrets of other servers' exports.
 type Exporter struct {
 	API      http.Handler // the API sets it when it is built
 	DB       store.DB
@@ -49,8 +49,8 @@ type Exporter struct {
 	LastEvents *lastevent.Service
 }
 
-// May checks that a may export an organisation. That takes every permission, as an owner has it,
-// because an export must not lack anything in silence.
+// May checks that the actor may export an organisation. That needs every permission, as an owner has, because an
+// export must not silently omit anything.
 func (e *Exporter) May(ctx context.Context, a iam.Actor, org auth.OrgID) error {
 	if err := e.Access.May(ctx, a, org, rbac.OrgWrite, rbac.WholeOrg); err != nil {
 		return err
@@ -64,7 +64,7 @@ func (e *Exporter) May(ctx context.Context, a iam.Actor, org auth.OrgID) error {
 
 // Export writes an organisation to w as a zip file. After an error, the file has no directory, so nothing can open it.
 //
-// caller authenticates whoever asks. It is called again while the file is written, so that a revocation ends the export.
+// The function caller authenticates the requester. It is called again while the file is written, so that a revocation ends the export.
 func (e *Exporter) Export(ctx context.Context, org auth.OrgID, w io.Writer, caller func() (iam.Actor, error)) error {
 	return e.ExportFor(ctx, org, "", w, caller)
 }
@@ -144,7 +144,7 @@ type export struct {
 	leftOut  []leftOutSecret
 }
 
-// laterFields are those fields.
+// laterFields are the fields that export.kept holds.
 var laterFields = []string{"type", "id", "name", "device", "version", "state", "profile", "raw_days"}
 
 func (x *export) create(name string) (io.Writer, error) {

@@ -17,7 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
-// unfinished ends the name of an organisation until its import is complete. Only such an organisation is imported into again.
+// unfinished is the suffix of an organisation's name until its import is complete. An import can be repeated only into such an organisation.
 const unfinished = " (importing)"
 
 // maxFailures is how many failures a Report describes.
@@ -26,7 +26,7 @@ const maxFailures = 100
 // Options adjust an import.
 type Options struct {
 	ID, Name string // of the new organisation; "": as exported
-	// Anonymise imports only what a copy for development needs, without e-mail addresses.
+	// Anonymise imports only the data that a development copy needs, without e-mail addresses.
 	Anonymise bool
 	// NewSecrets ignores the secrets that the export may carry.
 	NewSecrets bool
@@ -46,7 +46,7 @@ type Report struct {
 	Imported []Count  `json:"imported"`
 	Failed   int      `json:"failed"`
 	Failures []string `json:"failures,omitempty"` // the first of them
-	ToDo     []string `json:"to_do,omitempty"`    // what an import cannot do, and a person must
+	ToDo     []string `json:"to_do,omitempty"`    // steps that an import cannot do, and a person must
 	LeftOut  []string `json:"left_out,omitempty"` // what no export has
 }
 
@@ -185,7 +185,7 @@ func (im *importer) finish(ctx context.Context) error {
 	return errs.While("name the organisation", im.Call(ctx, http.MethodPatch, "", change, nil))
 }
 
-// runBuiltin takes a step that needs more of the archive than the lines of parts.
+// runBuiltin runs a step that needs more from the archive than the lines of parts.
 func (im *importer) runBuiltin(ctx context.Context, part string) error {
 	switch part {
 	case "api-keys":
@@ -299,7 +299,7 @@ func (im *importer) fail(what, name, reason string) {
 	}
 }
 
-// note adds a line to what is left to do.
+// note adds a line to the report's to-do list.
 func (im *importer) note(format string, args ...any) {
 	im.mu.Lock()
 	defer im.mu.Unlock()
@@ -309,7 +309,7 @@ func (im *importer) note(format string, args ...any) {
 // readingsPerLine is how many readings take about as long as one line of a part.
 const readingsPerLine = 1000
 
-// showProgress estimates from what takes longest.
+// showProgress reports the progress, estimated from the work that takes longest.
 func (im *importer) showProgress(what string, n int) {
 	weight := map[string]int{"devices": readingsPerLine, "MQTT users": readingsPerLine, "retained messages": readingsPerLine, "readings": 1}
 	im.done += n * weight[what]

@@ -11,10 +11,10 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
-// An API key never has more rights than its owner, and people are not imported. So an import works out from
-// the export what each key could really do, as access.Guard.KeyHolds does, and gives it at most that.
+// An API key never has more rights than its owner, and people are not imported. So an import computes each key's
+// effective rights from the export, as access.Guard.KeyHolds does, and gives the key at most those.
 
-// owners is what an export says about API keys and those who stand behind them.
+// owners holds an export's data about API keys and their owners.
 type owners struct {
 	roles, teams map[string]object // by name
 	principals   map[string]object // members, service accounts and keys, as the maker of a key names them
@@ -92,14 +92,14 @@ func (o *owners) given(line object) rbac.Rights {
 	return rights
 }
 
-// effective is what somebody could do on the old server.
+// effective describes the rights that somebody could use on the old server.
 type effective struct {
 	rights  rbac.Held
 	until   time.Time // when a membership ends; zero: never
 	blocked string    // why the rights could not be used, or ""
 }
 
-// effectiveOf follows the owners of a key, of which depth more may be keys.
+// effectiveOf follows the chain of a key's owners. The chain may have up to depth more keys.
 func (o *owners) effectiveOf(who string, depth int) effective {
 	line := o.principals[who]
 	isKey := strings.HasPrefix(who, "application:")
@@ -127,7 +127,7 @@ func (o *owners) effectiveOf(who string, depth int) effective {
 	return e
 }
 
-// request returns what creates a key with no more than it had, and a note if that is not what its line says.
+// request returns the request that creates a key with no more rights than it had, and a note if those differ from the key's line.
 func (o *owners) request(key object) (request object, note string) {
 	request = key.Only("name", "role", "permissions", "limited", "groups")
 	own, had := o.given(key), o.effectiveOf("application:"+key.Text("key"), records.MaxMakers)

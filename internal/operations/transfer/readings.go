@@ -106,7 +106,7 @@ func (im *importer) importReadings(ctx context.Context) error {
 	return im.sendReadings(ctx, path, rows)
 }
 
-// sendReadings sends rows in as many batches as they need. One device's refusal does not cost the others theirs.
+// sendReadings sends rows in as many batches as they need. If one device's readings are refused, those of the others are still imported.
 func (im *importer) sendReadings(ctx context.Context, path string, rows []reading.Row) error {
 	for len(rows) > 0 {
 		text, count := reading.FormatBatch(rows, batchBytes)

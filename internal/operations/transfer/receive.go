@@ -50,8 +50,8 @@ func (e *Exporter) openEnvelope(ctx context.Context, a iam.Actor, org auth.OrgID
 	return envelope.open(seeds, string(org))
 }
 
-// MayImport checks that a administers the server and owns org, and that the import of org has not finished.
-// Afterwards, an old export must not bring back a deleted API key or a revoked token.
+// MayImport checks that the actor administers the server and owns org, and that the import of org has not
+// finished. Afterwards, an old export must not bring back a deleted API key or a revoked token.
 func (e *Exporter) MayImport(ctx context.Context, a iam.Actor, org auth.OrgID) error {
 	if err := e.May(ctx, a, org); err != nil {
 		return err

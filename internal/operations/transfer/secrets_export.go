@@ -21,7 +21,7 @@ const secretsPerBatch = 32 << 10
 // secretsLeftOut is the part that names the holders whose secret cannot move.
 const secretsLeftOut = "secrets-left-out"
 
-// MayMove checks that a may export an organisation with its secrets, for the server with a move key.
+// MayMove checks that the actor may export an organisation with its secrets, for the server with a move key.
 func (e *Exporter) MayMove(ctx context.Context, a iam.Actor, org auth.OrgID, moveKey string) error {
 	if err := e.May(ctx, a, org); err != nil {
 		return err
@@ -33,7 +33,7 @@ func (e *Exporter) MayMove(ctx context.Context, a iam.Actor, org auth.OrgID, mov
 	return err
 }
 
-// writeSecrets comes last, so that what is revoked during a long export is not in it.
+// writeSecrets runs last, so that secrets that are revoked during a long export are not included.
 func (x *export) writeSecrets(ctx context.Context) error {
 	x.batchKey = make([]byte, batchKeyLength)
 	_, _ = rand.Read(x.batchKey) // never fails

@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 )
 
-// hasSecrets looks at more than the manifest, so that a changed export does not pass for one without secrets.
+// hasSecrets checks more than the manifest, so that a modified export cannot pose as one without secrets.
 func (a *Archive) hasSecrets() bool {
 	_, noEnvelope := fs.Stat(a.files, envelopeFile)
 	_, noBatches := fs.Stat(a.files, secretsFile)
@@ -46,7 +46,7 @@ func (a *Archive) envelope() (ExportEnvelope, error) {
 	return ExportEnvelope{Key: key.String(), Digest: hashes.digest()}, err
 }
 
-// checkSecrets has the server try the envelope, before anything is written.
+// checkSecrets asks the server to try the envelope, before anything is written.
 func (im *importer) checkSecrets(ctx context.Context) error {
 	if !im.archive.hasSecrets() || im.options.NewSecrets || im.options.Anonymise {
 		return nil

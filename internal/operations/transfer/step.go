@@ -10,8 +10,8 @@ import (
 const (
 	workers = 8 // so that the server commits several lines at once
 
-	// An interruption loses the new secrets in the requests under way. So there are batches only for a
-	// part with more than manyLines, and few at a time.
+	// An interruption loses the new secrets in the requests that are in flight. So batches are used only for a part
+	// with more than manyLines lines, and only a few are sent at a time.
 	manyLines     = 1000
 	batchWorkers  = 2
 	linesPerBatch = 250

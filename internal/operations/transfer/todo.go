@@ -17,7 +17,7 @@ func wasStopped(line object) bool {
 		state == "paused" || state == "halted" || line.Expired(time.Now())
 }
 
-// toDo returns what an import of a leaves to a person.
+// toDo returns the tasks that an import of the archive leaves to a person.
 func (a *Archive) toDo(withSecrets bool) (all []string) {
 	for _, r := range catalog.Reminders {
 		if r.Part == "api-keys" && withSecrets || r.Part == secretsLeftOut && !withSecrets {

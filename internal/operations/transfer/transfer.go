@@ -1,8 +1,7 @@
 // Package transfer exports an organisation as a zip file in open formats, and imports such a file.
 //
-// Both directions use the REST API. So an export has the documented shapes and no secret that the
-// API would not show, and an import is checked and audited like any other change. An export is not a
-// snapshot: what changes while it runs may be in it or not.
+// Both directions use the REST API. So an export has the documented shapes and no secret that the API would not show, and an import is
+// checked and audited like any other change. An export is not a snapshot: changes that are made while it runs may or may not be included.
 //
 // The exceptions are what only Watson's API shows (direct.go) and, on request, the hashes of secrets (envelope.go).
 //

@@ -9,9 +9,8 @@
 //	                   nothing else can be restored
 //	NAME.damaged       says that the chunk NAME could not be read, and must be written again
 //
-// A part is an organisation, or the installation. It has streams of records, which are
-// cut into chunks where their content says. So unchanged data gives the same chunks,
-// and these are stored once. Every object ends in a checksum that needs no key.
+// A part is an organisation, or the installation. It has streams of records, which are cut into chunks at content-defined boundaries.
+// So unchanged data gives the same chunks, and these are stored once. Every object ends in a checksum that needs no key.
 //
 // The writer keeps only public keys, and never shows them to the place. Without the
 // operator's public key, someone who can write there can destroy a backup but not forge one.
@@ -60,8 +59,8 @@ func IsLost(err error) bool {
 	return errors.Is(err, ErrDamaged) || errors.Is(err, errMissing) || errors.Is(err, errBadSector)
 }
 
-// errBadSector is wrapped by errors about an object that the disk fails to read. That may
-// pass, as with a loose cable.
+// errBadSector is wrapped by errors about an object that the disk fails to read. The failure may be temporary,
+// as with a loose cable.
 var errBadSector = errors.New("cannot be read from the disk")
 
 // An Archive is the backups in a place.
@@ -78,7 +77,7 @@ type Index struct {
 	Parts   map[string]Part
 }
 
-// A Part is what an Index says about one part.
+// A Part is the entry for one part in an Index.
 type Part struct {
 	Key      string
 	Chunks   []string

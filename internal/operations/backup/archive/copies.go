@@ -28,7 +28,7 @@ func (a Archive) either(name string, read func(name string) error) error {
 	return err
 }
 
-// leastFinal returns the error of the copy that has the best chance of being read one day.
+// leastFinal returns the error of the copy that is more likely to become readable again.
 func leastFinal(first, second error) error {
 	switch {
 	case second == nil:

@@ -28,7 +28,7 @@ func PutChunk(ctx context.Context, p place.Place, name string, plain []byte, rec
 	return w.Written, errors.Join(err, w.uploads.wait())
 }
 
-// store stores the current chunk of a stream, through an Encrypter if that may see it.
+// store stores the current chunk of a stream. It uses an Encrypter if the stream may be shown to one.
 func (w *Writer) store(ctx context.Context, stream, name string, to age.Recipient) error {
 	e, ok := w.Place.(Encrypter)
 	if !ok || !slices.Contains(w.Delegated, stream) {

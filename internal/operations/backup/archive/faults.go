@@ -14,7 +14,7 @@ import (
 // ready, and it is safe for concurrent use.
 type Faults struct {
 	mu    sync.Mutex      // guards found
-	found map[string]bool // by name: whether no copy made up for it
+	found map[string]bool // by name: true if no intact copy could replace the object
 }
 
 func (f *Faults) add(name string, lost bool) {
@@ -29,7 +29,7 @@ func (f *Faults) add(name string, lost bool) {
 	f.found[name] = lost
 }
 
-// remove takes back an object that is missing on purpose.
+// remove forgets an object that is missing on purpose.
 func (f *Faults) remove(name string) {
 	if f == nil {
 		return
@@ -46,7 +46,7 @@ func (f *Faults) Names() []string {
 	return slices.Sorted(maps.Keys(f.found))
 }
 
-// Lost returns the objects that no copy made up for.
+// Lost returns the objects that have no intact copy.
 func (f *Faults) Lost() []string {
 	all := f.Names()
 	f.mu.Lock()

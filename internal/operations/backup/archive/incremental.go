@@ -16,7 +16,7 @@ type Incremental struct {
 	// Version returns a value that changes with the records that follow the key after, up to
 	// and including through. It returns nil if it cannot tell.
 	Version func(after, through []byte) ([]byte, error)
-	// Small asks for smaller chunks, because making one takes reading much more than it holds.
+	// Small asks for smaller chunks, because building one requires reading much more data than it holds.
 	Small bool
 	// Cache is from an earlier backup of the stream, or nil. WritePart replaces it.
 	Cache Cache
@@ -36,8 +36,8 @@ type cachedChunk struct {
 // errCached stops the reading of a stream where a cached chunk begins.
 var errCached = errors.New("the next chunk is cached")
 
-// splitIncremental is split for an Incremental. It offers each unchanged chunk to reuse, and
-// reads it only if that declines.
+// splitIncremental is split for an Incremental. It offers each unchanged chunk to the function reuse, and reads
+// the chunk only if reuse declines it.
 func (w *Writer) splitIncremental(ctx context.Context, in *Incremental, chunk func(hash []byte) error, reuse func(hash []byte) bool) error {
 	next := Cache{}
 	var after []byte

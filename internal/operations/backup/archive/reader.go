@@ -130,8 +130,8 @@ func (b Backup) Open(part string, key age.Identity) (*Reader, error) {
 // Stream returns the records of a stream. It fails at a chunk that is lost.
 func (r *Reader) Stream(ctx context.Context, name string) Records { return r.Salvage(ctx, name, nil) }
 
-// Salvage is Stream, but unless gap is nil it calls that in place of each lost chunk, and
-// carries on. The next chunk is fetched while one is in use.
+// Salvage is like Stream, but if gap is not nil, it calls gap for each lost chunk and continues. It fetches the
+// next chunk while the current one is in use.
 func (r *Reader) Salvage(ctx context.Context, name string, gap func()) Records {
 	type fetched struct {
 		plain *bytes.Buffer

@@ -43,8 +43,8 @@ func readRecords(from io.Reader, add func(key, value []byte) error) error {
 	}
 }
 
-// A Spool is written to the disk and freed in steps. If the system did either for gigabytes at once,
-// each commit of the database would wait for that.
+// A Spool is synced to the disk, and freed, in steps. If the system did either for gigabytes at once, each
+// commit of the database would have to wait.
 const (
 	spoolSyncStep = 16 << 20
 	spoolFreeStep = 64 << 20

@@ -27,7 +27,7 @@ type Scrub struct {
 	All    bool   // read everything instead of a share
 	After  string // where the round goes on; Run advances it, and clears it at the end
 
-	Found []Fault // set by Run: what has an intact copy, and the chunks that it marked
+	Found []Fault // set by Run: the faults that have an intact copy, and the chunks that it marked
 }
 
 // A Fault is an object that a Scrub found damaged or missing.
@@ -67,8 +67,8 @@ func (s *Scrub) Run(ctx context.Context, a Archive) error {
 	return nil
 }
 
-// copiedChunks returns the chunks that must have a second copy. A scheduled run asks only
-// the backups of one round, because a place may keep ever more of them.
+// copiedChunks returns the chunks that must have a second copy. A scheduled run reads only the backups of one
+// round, because the number of backups in a place may grow without limit.
 func (s *Scrub) copiedChunks(ctx context.Context, a Archive) (map[string]bool, error) {
 	times, err := a.Times(ctx)
 	if err != nil {
@@ -92,8 +92,8 @@ func (s *Scrub) copiedChunks(ctx context.Context, a Archive) (map[string]bool, e
 	return copied, nil
 }
 
-// inventory returns the sorted names of all indexes, keys and chunks, and which copies and
-// notes of the last two are stored. It leaves out what is about to be shredded.
+// inventory returns the sorted names of all indexes, keys and chunks. It also returns which copies and notes of
+// the keys and chunks are stored. It leaves out objects that are about to be shredded.
 func (a Archive) inventory(ctx context.Context) (names []string, stored map[string]bool, err error) {
 	times, err := a.Times(ctx)
 	if err != nil {

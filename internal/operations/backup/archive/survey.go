@@ -15,9 +15,8 @@ type Damage struct {
 	Err    error
 }
 
-// Survey returns the backups that need an object which is missing or known to be damaged,
-// and the expected ones that are gone. It reads indexes and keys, but of the chunks only
-// those that are marked.
+// Survey returns the backups that need an object which is missing or known to be damaged, and the expected
+// backups that are gone. It reads the indexes and keys, but only those chunks that are marked as damaged.
 func (a Archive) Survey(ctx context.Context, expected []time.Time) ([]Damage, error) {
 	times, err := a.Times(ctx)
 	if err != nil {

@@ -13,14 +13,14 @@ import (
 	"github.com/keepmq/keepmq/internal/operations/backup/place"
 )
 
-// A Retention says of how many days, weeks and months the last backup is kept.
-// All backups of the last two days are kept too.
+// A Retention says for how many days, weeks and months the last backup of each is kept. All backups of the last
+// two days are kept too.
 type Retention struct {
 	Days, Weeks, Months int
 	Forever             bool // keep every backup, whatever the numbers say
 }
 
-// keeps returns which of times, oldest first, stay. Those in the future stay and are not counted.
+// keeps returns which backups are kept, given their times, oldest first. Backups dated in the future are kept and are not counted.
 func (r Retention) keeps(times []time.Time, now time.Time) map[time.Time]bool {
 	keep := map[time.Time]bool{}
 	left, last := [...]int{r.Days, r.Weeks, r.Months}, [3]string{}
@@ -38,7 +38,7 @@ func (r Retention) keeps(times []time.Time, now time.Time) map[time.Time]bool {
 	return keep
 }
 
-// Missing returns those of expected that r would keep, but that a place no longer has.
+// Missing returns the expected backups that r would keep, but that the place no longer has.
 func (a Archive) Missing(ctx context.Context, r Retention, expected []time.Time, now time.Time) ([]time.Time, error) {
 	times, err := a.Times(ctx)
 	if err != nil {
@@ -94,8 +94,8 @@ func (a Archive) Prune(ctx context.Context, r Retention, now time.Time, damaged 
 	return locked, nil
 }
 
-// addNeeds adds the names of a backup's chunks to needed. An index that is damaged for good
-// needs none. One that merely cannot be read now is an error, because it may need any.
+// addNeeds adds the names of a backup's chunks to needed. A permanently damaged index needs no chunks. An index
+// that only cannot be read now is an error, because it may need any chunk.
 func (a Archive) addNeeds(ctx context.Context, t time.Time, needed map[string]bool) error {
 	x, err := a.Index(ctx, t)
 	if errors.Is(err, ErrDamaged) {
@@ -129,8 +129,8 @@ func (a Archive) parts(ctx context.Context, dir string) ([]string, error) {
 	return slices.DeleteFunc(names, func(name string) bool { return name != Installation && !orgID.MatchString(name) }), err
 }
 
-// clear deletes the objects in dir, and returns how many of them Object Lock kept. The copies
-// go first, so that Scrub does not take an interruption for damage.
+// clear deletes the objects in dir, and returns how many of them Object Lock kept. It deletes the copies first,
+// so that Scrub does not mistake an interruption for damage.
 func (a Archive) clear(ctx context.Context, dir string, except map[string]bool) (locked int, err error) {
 	stored, err := a.objects(ctx, dir)
 	if err != nil {

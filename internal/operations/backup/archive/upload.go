@@ -11,7 +11,7 @@ type uploader struct {
 	failed error // valid once ended is closed
 }
 
-// add queues put. It may return the error of an earlier one, after which none is run.
+// add queues put. It may return the error of an earlier upload, after which no more uploads run.
 func (u *uploader) add(put func() error) error {
 	if u.queue == nil {
 		u.queue, u.ended = make(chan func() error, uploadsAhead), make(chan struct{})

@@ -66,8 +66,8 @@ func ParseRecipient(text string) (age.Recipient, error) {
 	return all[0], nil
 }
 
-// WritePart writes the streams of a part. about is stored with them, as it is once they are read.
-// The incremental streams are read first, and then the others in the order of their names.
+// WritePart writes the streams of a part. The value about is stored with them, in the state that it has after
+// they are read. The incremental streams are read first, and then the others in the order of their names.
 func (w *Writer) WritePart(ctx context.Context, name string, about any, streams map[string]Records, incremental ...*Incremental) error {
 	err := w.writePart(ctx, name, about, streams, incremental)
 	return errors.Join(err, w.uploads.wait())
@@ -172,7 +172,7 @@ func (w *Writer) split(ctx context.Context, records Records, chunk func(hash []b
 	return w.splitAt(ctx, records, minChunk, meanChunk, chunk)
 }
 
-// splitAt is split for chunks of at least least bytes, and on average mean more.
+// splitAt is split with given sizes: least is the minimum size of a chunk, and mean is the average number of bytes beyond that.
 func (w *Writer) splitAt(ctx context.Context, records Records, least int, mean uint32, chunk func(hash []byte) error) error {
 	h := sha256.New()
 	hashed := 0 // bytes of w.plain
@@ -218,7 +218,7 @@ func (w *Writer) pack() error {
 	return w.feed(w.packer, w.plain)
 }
 
-// feed writes data at the Writer's pace, and closes to.
+// feed writes data at the Writer's pace, and then closes the destination.
 func (w *Writer) feed(to io.WriteCloser, data []byte) error {
 	for piece := range slices.Chunk(data, slice) {
 		if _, err := to.Write(piece); err != nil {

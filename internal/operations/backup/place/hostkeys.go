@@ -12,7 +12,7 @@ import (
 // A keySet is some public keys.
 type keySet []ssh.PublicKey
 
-// parseKeys skips what is not a bare key, such as a line that starts with a marker.
+// parseKeys skips lines that are not a bare key, such as a line that starts with a marker.
 func parseKeys(lines []string) keySet {
 	var all keySet
 	for _, line := range lines {

@@ -13,9 +13,8 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// UseKnownHosts sets the keys that the text of a known_hosts file has for the server of an
-// SFTP address. It reads the file as OpenSSH does. Package ssh/knownhosts does not: it
-// has no lookup, and it refuses a whole file for one line that it cannot read.
+// UseKnownHosts sets the keys that the text of a known_hosts file has for the server of an SFTP address. It reads the file as OpenSSH
+// does. Package ssh/knownhosts is not used, because it has no lookup, and refuses a whole file for one line that it cannot read.
 func (a *Access) UseKnownHosts(text []byte, u *url.URL) {
 	host := strings.ToLower(u.Hostname())
 	names := []string{host}

@@ -142,8 +142,7 @@ func webIdentity(a Access, dial dialFunc) (credentials.Provider, error) {
 	return &credentials.STSWebIdentity{Client: client, STSEndpoint: endpoint, RoleARN: arn, GetWebIDTokenExpiry: token}, nil
 }
 
-// assumedRole trades the keys of a for those of a role. Other services than Amazon's do
-// that at their S3 endpoint.
+// assumedRole exchanges the keys in the Access for those of a role. Services other than Amazon's do that at their S3 endpoint.
 func assumedRole(a Access, dial dialFunc) (credentials.Provider, error) {
 	named := os.Getenv("AWS_ENDPOINT_URL_STS")
 	if named == "" && !isAmazon(a.Endpoint) {

@@ -21,7 +21,7 @@ func noRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastRe
 // send makes one request over HTTPS. caVariable is the environment variable that may name a file
 // with the authorities to trust, in place of the system's.
 //
-// A redirect takes the credential and the key along. So it is only followed if follow agrees.
+// A redirect would forward the credential and the key, so it is followed only if the redirectPolicy agrees.
 func send(req *http.Request, caVariable string, follow redirectPolicy) (status int, body []byte, err error) {
 	if req.URL.Scheme != "https" {
 		return 0, nil, errs.E(errs.Invalid, "its address must start with https://")

@@ -17,7 +17,7 @@ import (
 // timeout bounds one use of a service, including the request for a role's credentials.
 const timeout = 8 * time.Second
 
-// purpose is bound to what is wrapped, where the service can do that. AWS shows it in CloudTrail.
+// purpose is bound to the wrapped key, if the service supports that. AWS shows it in CloudTrail.
 const purpose = "keepmq master key"
 
 // Services implements keyring.KeyService for all kinds of protection.

@@ -33,8 +33,8 @@ func credentialUnwrap(name string, wrapped []byte) ([]byte, error) {
 	return key, nil
 }
 
-// credentialCipher derives a key from a credential. systemd fixes those before the process starts,
-// so it is of no use to wait for one.
+// credentialCipher derives a key from a credential. systemd fixes the credentials before the process starts, so
+// there is no point in waiting for one.
 func credentialCipher(name string) (cipher.AEAD, error) {
 	dir := os.Getenv("CREDENTIALS_DIRECTORY")
 	if dir == "" {

@@ -22,8 +22,8 @@ type transitData struct {
 
 func vaultAddress() string { return strings.TrimRight(os.Getenv("VAULT_ADDR"), "/") }
 
-// vaultWrap refuses another address than the process's own. vaultUnwrap does not, so that a
-// server still starts after its Vault has moved.
+// vaultWrap refuses any Vault address other than the process's own. vaultUnwrap does not, so that a server still
+// starts after its Vault has moved.
 func vaultWrap(ctx context.Context, p keyring.Protection, key []byte) ([]byte, error) {
 	if own := vaultAddress(); own != "" && own != strings.TrimRight(p.Address, "/") {
 		return nil, errs.E(errs.Invalid, "the server sends its token only to its VAULT_ADDR; change that, or run keepmq key protect with --vault %s", own)

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// lookupTime bounds the question about a token. With timeout, it fits into the check of a node.
+	// lookupTime bounds the lookup of a token. Together with timeout, it fits into the check of a node.
 	lookupTime = 3 * time.Second
 	// shortestPeriod lets a token outlast one missed renewal. Package keys renews every five minutes.
 	shortestPeriod = 10 * time.Minute
