@@ -29,8 +29,8 @@ import (
 type largeBody struct {
 	suffix string // of the route's path
 	limit  int64
-	// anyOf are the permissions without one of which the body is not read. The service
-	// decides again, and for the single device.
+	// anyOf lists permissions. The body is read only if the caller has at least one of them. The service checks
+	// again, for the specific device.
 	anyOf []rbac.Permission
 }
 
@@ -57,7 +57,7 @@ var largeBodies = []largeBody{
 	{brandRoute, 2 * branding.MaxLogo, []rbac.Permission{rbac.OrgWrite}},
 }
 
-// bodyOf returns what a route takes.
+// bodyOf returns the limits on the body of a route.
 func bodyOf(route string) largeBody {
 	for _, b := range largeBodies {
 		if strings.HasSuffix(route, b.suffix) {
@@ -74,7 +74,7 @@ func (s *server) admit(w http.ResponseWriter, r *http.Request, a iam.Actor) *pro
 	if _, local := transfer.Caller(ctx); local { // the export was counted, and reads one page at a time
 		return nil
 	}
-	if ctx.Value(lookKey{}) != nil { // so was the request that looks
+	if ctx.Value(lookKey{}) != nil { // the request that made this internal one was counted too
 		return nil
 	}
 	org := auth.OrgID(r.PathValue("org"))
@@ -101,7 +101,7 @@ func (s *server) admit(w http.ResponseWriter, r *http.Request, a iam.Actor) *pro
 	return nil
 }
 
-// chargedOrg returns org, or "" for a stranger to it, who must not use up what it is allowed.
+// chargedOrg returns org, or "" if the actor does not belong to it. A stranger must not use up the organisation's quota.
 func (s *server) chargedOrg(ctx context.Context, a iam.Actor, org auth.OrgID) (auth.OrgID, error) {
 	if org == "" || a.Admin || a.Principal.Kind != auth.Person {
 		return org, nil
@@ -119,7 +119,7 @@ func (s *server) chargedOrg(ctx context.Context, a iam.Actor, org auth.OrgID) (a
 	return org, nil
 }
 
-// maySend checks that a has one of the permissions that a large body takes.
+// maySend checks that the actor has one of the permissions that a large body needs.
 func (s *server) maySend(ctx context.Context, a iam.Actor, org auth.OrgID, b largeBody) (err error) {
 	for _, p := range b.anyOf {
 		err = s.registry.Access.May(ctx, a, org, p, rbac.SomeDevices)
@@ -136,10 +136,10 @@ func tooLarge(ctx context.Context, limit int64) *problem {
 	return newProblem(ctx, http.StatusRequestEntityTooLarge, detail)
 }
 
-// sized refuses a body that is too large. To know that of one without a length, it reads it.
+// sized refuses a body that is too large. If the body has no declared length, sized reads it to find out.
 //
-// Without a credential, a body must also have few values. Many more such requests may be in
-// flight than others, and parsing thousands of small values takes fifty times their size.
+// Without a credential, a body must also have few values. Many more such requests than others may be in flight,
+// and parsing thousands of small values takes fifty times their size in memory.
 func (s *server) sized(ctx huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(ctx)
 	limit := ctx.Operation().MaxBodyBytes

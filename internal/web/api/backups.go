@@ -32,7 +32,7 @@ type Backups struct {
 	Places    []BackupPlace   `json:"places"`
 }
 
-// BackupRetention says of how many days, weeks and months the last backup is kept.
+// BackupRetention says for how many days, weeks and months the last backup of each is kept.
 type BackupRetention struct {
 	Days   int `json:"days" minimum:"0" maximum:"1000"`
 	Weeks  int `json:"weeks" minimum:"0" maximum:"1000"`

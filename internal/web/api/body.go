@@ -13,8 +13,8 @@ import (
 // would take a thousand times the size of the body.
 const maxPaths = 16 << 20
 
-// maxTokens bounds a body of more than maxBody bytes. Such a body is large for one long text,
-// and as many small values it would take fifty times its size.
+// maxTokens bounds the JSON tokens in a body of more than maxBody bytes. Such a body is allowed for one long
+// text. Filled with many small values, it would take fifty times its size in memory.
 const maxTokens = 1000
 
 // jsonFormat is huma's own, with these limits and without null for lists.

@@ -17,7 +17,7 @@ func (s *server) clientLimitRoutes(r router) {
 	update(r, "/orgs/{org}/bridges/{name}/limits", "update-bridge-limits", "Set or unset client.queue_full for one bridge", s.updateBridgeLimits)
 }
 
-// ClientLimits is what is set for one client alone.
+// ClientLimits has the limits that are set for one client alone.
 type ClientLimits struct {
 	Kind   string         `json:"kind" enum:"application,user,bridge"`
 	Name   string         `json:"name" doc:"The API key, or the name of the MQTT user or the bridge."`
@@ -29,7 +29,7 @@ func clientLimitsOf(c limits.Client) ClientLimits {
 	return ClientLimits{Kind: kind, Name: name, Limits: c.Limits.Map()}
 }
 
-// updateClientLimits changes what is set for one client, and lists what holds for it then.
+// updateClientLimits changes the limits of one client, and returns the limits that then apply to it.
 func (s *server) updateClientLimits(ctx context.Context, actor iam.Actor, p auth.Principal, change LimitChange) (*body[list[Limit]], error) {
 	if err := s.registry.Limits.SetClientLimits(ctx, actor, p, change); err != nil {
 		return nil, err

@@ -126,7 +126,7 @@ func (s *server) createContact(ctx context.Context, actor iam.Actor, in *inOrgBo
 	return &body[Contact]{Body: x}, nil
 }
 
-// ContactChange is a change of a contact. What is absent stays, and an empty value removes a setting.
+// ContactChange is a change of a contact. An absent field is not changed, and an empty value removes a setting.
 type ContactChange struct {
 	Name        *string  `json:"name,omitempty" maxLength:"100"`
 	Format      *string  `json:"format,omitempty" enum:"email,sms,telegram,pagerduty,slack,teams,discord,ntfy,standard,template"`

@@ -57,7 +57,7 @@ type RouteSettings struct {
 	BatchSize   int    `json:"batch_size,omitempty" doc:"For HTTPS: the most messages in a request, up to 500. 0 or absent: 500."`
 }
 
-// NewRoute is what a route is made from.
+// NewRoute is the request to create a route.
 type NewRoute struct {
 	Name string `json:"name" minLength:"1" maxLength:"36"`
 	RouteSettings

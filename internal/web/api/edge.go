@@ -30,7 +30,7 @@ func (s *server) edgeRoutes(r router) {
 // edgeVersions is a route whose body may be larger than maxBody.
 const edgeVersions = "/orgs/{org}/edge/{device}/versions"
 
-// edgeImports is another.
+// edgeImports is another route whose body may be larger than maxBody.
 const edgeImports = "/orgs/{org}/edge/{device}/import"
 
 // InEdge names an edge device.
@@ -75,7 +75,7 @@ func (s *server) getEdgeVersion(ctx context.Context, actor iam.Actor, in *struct
 }) (*body[hub.EdgeVersion], error) {
 	n, _ := strconv.ParseInt(in.Number, 10, 32)
 	if n == 0 && in.Number != "latest" {
-		n = -1 // not found, for who may ask
+		n = -1 // gives "not found" to a caller who may ask
 	}
 	v, err := s.Edge.Version(ctx, actor, in.org(), in.Device, n)
 	return &body[hub.EdgeVersion]{v}, err
@@ -102,7 +102,7 @@ func (s *server) replaceEdgeDevice(ctx context.Context, actor iam.Actor, in *str
 	return &body[hub.EdgeReplacement]{x}, err
 }
 
-// EdgeRegisterMap is a Modbus register map, and what it does not say itself.
+// EdgeRegisterMap is a Modbus register map, with the settings that the map itself lacks.
 type EdgeRegisterMap struct {
 	CSV string `json:"csv" doc:"At most 1 MiB."`
 	registermap.Options

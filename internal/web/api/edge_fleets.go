@@ -86,7 +86,7 @@ func (s *server) getEdgeFleetRevision(ctx context.Context, actor iam.Actor, in *
 }) (*body[hub.EdgeFleetRevision], error) {
 	n, _ := strconv.ParseInt(in.Number, 10, 32)
 	if n == 0 && in.Number != "latest" {
-		n = -1 // not found, for who may ask
+		n = -1 // gives "not found" to a caller who may ask
 	}
 	r, err := s.Edge.Revision(ctx, actor, in.org(), in.Name, n)
 	return &body[hub.EdgeFleetRevision]{r}, err

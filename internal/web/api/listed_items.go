@@ -18,8 +18,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
-// A listedItem is read from its list, so it has the same form and takes the same permission.
-// The list is at the item's path without the last part.
+// A listedItem is read from its list, so it has the same form and needs the same permission. The list is at the
+// item's path without the last part.
 type listedItem struct {
 	path, id, noun string
 	key            string // the field that the path names

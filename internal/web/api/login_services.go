@@ -48,7 +48,7 @@ func (o LoginServiceOptions) change(address, format *string) loginservice.Change
 		CA: o.CA, Refusals: o.Refusals, Adopt: o.Adopt, Disabled: o.Disabled}
 }
 
-// NewLoginService is what a login service is made from.
+// NewLoginService is the request to create a login service.
 type NewLoginService struct {
 	Name   string `json:"name" minLength:"1" maxLength:"36"`
 	URL    string `json:"url" minLength:"1" maxLength:"2000" doc:"An https URL. Its path and query are never shown."`

@@ -141,14 +141,14 @@ func (s *server) suggestMappings(ctx context.Context, actor iam.Actor, in *InOrg
 	})
 }
 
-// MappingTrial asks what a mapping would make of the organisation's messages.
+// MappingTrial asks how a mapping would interpret the organisation's messages.
 type MappingTrial struct {
 	Type    string  `json:"type" minLength:"1" maxLength:"36" doc:"The type that would have it, which need not exist."`
 	Mapping Mapping `json:"mapping"`
 	Seconds int     `json:"seconds,omitempty" minimum:"0" maximum:"20" doc:"How long to listen. With 0, only retained messages are read."`
 }
 
-// MappingPreview is what a mapping makes of the organisation's messages.
+// MappingPreview shows how a mapping interprets the organisation's messages.
 type MappingPreview struct {
 	Messages  []MappedMessage `json:"messages" doc:"The latest for each topic and device."`
 	Unmatched []string        `json:"unmatched,omitempty" doc:"Some topics that belong to no type."`

@@ -30,7 +30,7 @@ type InRemovedMember struct {
 
 func (in InRemovedMember) id() string { return in.Person }
 
-// NewOwner is who is to own an organisation.
+// NewOwner names the person who is to own an organisation.
 type NewOwner struct {
 	Person string `json:"person" minLength:"1" maxLength:"254" doc:"The id or the e-mail address of a member, or of any other account."`
 }

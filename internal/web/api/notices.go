@@ -14,7 +14,7 @@ func (s *server) noticeRoutes(r router) {
 	remove(r, "/server/notices/{id}", "delete-server-notice", "End a notice early", s.deleteNotice)
 }
 
-// NewServerNotice is what the operator tells all organisations.
+// NewServerNotice is a notice from the operator to all organisations.
 type NewServerNotice struct {
 	Text  string    `json:"text" maxLength:"800"`
 	Until time.Time `json:"until" doc:"The console shows it until then; at most 90 days from now."`

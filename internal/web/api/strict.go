@@ -11,7 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 )
 
-// This file refuses the requests that would do more than their sender means, because a part of them would be ignored.
+// This file refuses requests that would do more than their sender intends, because a part of them would be ignored.
 
 // Strict guards this API and the compatible ones. It belongs in front of the first http.ServeMux,
 // which would redirect DELETE /orgs/ORG/groups/.. to the organisation itself.
@@ -51,7 +51,7 @@ func ignoredPart(r *http.Request) string {
 
 func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
 
-// mayBeEmpty are the parameters that choose nothing. A loop over pages begins with an empty after.
+// mayBeEmpty are the parameters that select nothing. A loop over pages begins with an empty value for after.
 var mayBeEmpty = []string{"after", "limit", "sort", "format", "decimal", "zone"}
 
 // checkQuery is the middleware that refuses an empty parameter, and a second value of one that takes only one.

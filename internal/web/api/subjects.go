@@ -56,8 +56,8 @@ var subjects = []subjectInfo{
 	{"traces", "What passes between chosen clients and the server."},
 }
 
-// subjectOf returns the subject that a path's resource declares. What lies below one item, such
-// as a device, has the item's subject. It returns the zero value if there is none, which a test refuses.
+// subjectOf returns the subject that a path's resource declares. Paths below one item, such as a device, have
+// the item's subject. It returns the zero value if there is no subject, which a test refuses.
 func subjectOf(path string) subjectInfo {
 	collection, _, _ := strings.Cut(resource.RoutePath(path), "/*")
 	owner, _ := catalog.OfRoute(collection)

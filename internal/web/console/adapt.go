@@ -7,8 +7,8 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
-// A route states what its handler needs first, as in with(s.formOrg, s.changeTeam) or with(s.frame, s.teams).
-// A handler that must check something before that loads it itself.
+// A route declares the value that its handler needs first, as in with(s.formOrg, s.changeTeam) or with(s.frame,
+// s.teams). If a handler must check something before that value is loaded, it loads the value itself.
 
 // A handler answers the request of somebody who is signed in.
 type handler = func(http.ResponseWriter, *http.Request, iam.Actor) error

@@ -19,7 +19,7 @@ type administratorsPage struct {
 	Server string
 }
 
-// Codes returns what a new account signs in with.
+// Codes returns the codes with which a new account signs in.
 func (p administratorsPage) Codes() []shown {
 	return []shown{
 		{Label: "Console", Value: p.Server + "/sign-in/" + p.Added.ConsoleCode.Reveal()},

@@ -13,8 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// A formLimit says how many bytes may be posted to a path, and which permission it takes to post
-// more than inflight.SmallBody.
+// A formLimit says how many bytes may be posted to a path, and which permission is needed to post more than inflight.SmallBody.
 type formLimit struct {
 	limit int64
 	needs rbac.Permission

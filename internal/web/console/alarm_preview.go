@@ -18,7 +18,7 @@ import (
 type rulePreview struct {
 	Alarms string // how often it would have fired, or why that is not known
 	alarm.Audience
-	Named bool // the rule names somebody to tell
+	Named bool // the rule names somebody to notify
 }
 
 // previewRule answers a form that is being filled in. The page has nothing but the preview.
@@ -32,7 +32,7 @@ func (s *server) previewRule(w http.ResponseWriter, r *http.Request, actor iam.A
 	return s.render(w, r, http.StatusOK, "alarms.html", p)
 }
 
-// previewOf previews the rule that was posted, or else the given one. The form works without that, so an error is only shown.
+// previewOf previews the posted rule, or else the given one. The form works without a preview, so an error is only shown.
 func (s *server) previewOf(r *http.Request, actor iam.Actor, org records.Org, rule alarm.Rule) rulePreview {
 	var err error
 	if r.PostForm.Has("channel") {
@@ -57,7 +57,7 @@ func (s *server) previewOf(r *http.Request, actor iam.Actor, org records.Org, ru
 	return rulePreview{describePreview(preview), audience, named}
 }
 
-// audienceOf returns whom a rule would tell, including the addresses that become contacts when it is saved.
+// audienceOf returns whom a rule would notify, including the addresses that become contacts when it is saved.
 func (s *server) audienceOf(ctx context.Context, actor iam.Actor, org auth.OrgID, rule alarm.Rule) (alarm.Audience, error) {
 	audience, err := s.Alarms.AudienceOf(ctx, actor, org, rule)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 )
 
-// escalationFields returns the fields for all but the first whom a rule tells. They are numbered, and end with empty ones to add more.
+// escalationFields returns the fields for a rule's recipients after the first. They are numbered, and end with empty fields for adding more.
 func escalationFields(p alarm.Policy) (form []input) {
 	for i, name := range slices.Concat(p.Notify[min(1, len(p.Notify)):], make([]string, 1)) {
 		n := strconv.Itoa(i + 2)
@@ -35,7 +35,7 @@ func escalationFields(p alarm.Policy) (form []input) {
 	return folded(form...)
 }
 
-// postedPolicy reads the fields for whom a rule tells, and when.
+// postedPolicy reads the fields that say whom a rule notifies, and when.
 func postedPolicy(r *http.Request) (alarm.Policy, error) {
 	p := alarm.Policy{Hours: posted(r, "hours")}
 	for i := 1; r.PostForm.Has(fmt.Sprint("notify", i)); i++ {

@@ -43,7 +43,7 @@ func comparisonOf(rule alarm.Rule) (is, value string) {
 	return "above", formNumber(rule.Above)
 }
 
-// postedComparison sets the rule's condition. Before the sentence, the form had a field for each comparison, and a request may still have those.
+// postedComparison sets the rule's condition. An earlier form had a field for each comparison, and a request may still have those fields.
 func postedComparison(r *http.Request, rule *alarm.Rule) error {
 	if r.PostForm.Has("is") {
 		return setComparison(rule, posted(r, "is"), "value", posted(r, "value"))
@@ -99,7 +99,7 @@ func typedSeconds(field, text string) (time.Duration, error) {
 	return d, err
 }
 
-// An addressBook has all whom a rule can tell. A rule stores the names of contacts, and its form also takes addresses and members.
+// An addressBook has everybody whom a rule can notify. A rule stores the names of contacts, and its form also accepts addresses and members.
 type addressBook struct {
 	contacts []*alert.Recipient
 	members  []choice // their addresses, with their names
@@ -120,7 +120,7 @@ func (s *server) addressBook(ctx context.Context, actor iam.Actor, org auth.OrgI
 	return book, optional(err)
 }
 
-// nameFor returns the name of the contact that a text means. Without such a contact, it returns the address to make one for.
+// nameFor returns the name of the contact that a text refers to. If there is none, it returns the address for which to create a contact.
 func (b addressBook) nameFor(text string) string {
 	if b.has(text) {
 		return text
@@ -156,7 +156,7 @@ func (b addressBook) textFor(name string) string {
 	return name
 }
 
-// Proposals returns what the fields for people offer.
+// Proposals returns the suggestions for the recipient fields.
 func (b addressBook) Proposals() (all []choice) {
 	for _, c := range b.contacts {
 		all = append(all, choice{Value: b.textFor(c.Name)})

@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// This file brings people to the address that they have asked for, from another site or by way of signing in.
+// This file brings people to the address that they have asked for, from another site or after signing in.
 //
 // The session's cookie is SameSite=Strict, so a link from another site arrives without it. The answer is a page that
-// leads on by itself, which makes a request of our own site. That gives another site no more than to show the person a page:
-// GET changes nothing, and a download, which is audited, needs a click. Forms from other sites are refused as ever.
+// redirects automatically, which causes a same-site request. So another site can do no more than show the person a
+// page: GET changes nothing, and a download, which is audited, needs a click. Forms from other sites are still refused.
 
 const (
 	signInPath = "/sign-in"
@@ -51,7 +51,7 @@ func (s *server) referrer(r *http.Request) string {
 	return s.ownAddress(u.RequestURI())
 }
 
-// isNavigation reports whether the answer becomes the browser's page. A script's request is none.
+// isNavigation reports whether the answer becomes the browser's page. It is false for a script's request.
 func isNavigation(r *http.Request) bool {
 	if dest := r.Header.Get("Sec-Fetch-Dest"); dest != "" {
 		return dest == "document"
@@ -60,7 +60,7 @@ func isNavigation(r *http.Request) bool {
 }
 
 // comesFromElsewhere reports whether the browser may have withheld the session's cookie. A link in a mail
-// program counts as from no site, and may still have passed through another one.
+// program counts as coming from no site, but may still have passed through another site.
 func comesFromElsewhere(r *http.Request) bool {
 	if site := r.Header.Get("Sec-Fetch-Site"); site != "" {
 		return site != "same-origin"
@@ -105,7 +105,7 @@ func (s *server) resume(w http.ResponseWriter, r *http.Request) bool {
 		return false
 	}
 	setNextCookie(w, "", -time.Second)
-	address, _ := base64.RawURLEncoding.DecodeString(c.Value) // what cannot be read is no address
+	address, _ := base64.RawURLEncoding.DecodeString(c.Value) // an unreadable value counts as no address
 	next := s.ownAddress(string(address))
 	if r.URL.RequestURI() != "/" || next == "" || next == "/" {
 		return false

@@ -95,7 +95,7 @@ func (s *server) showAutomationForm(w http.ResponseWriter, r *http.Request, acto
 	return s.render(w, r, p.status(), "automation_form.html", p)
 }
 
-// withChoices makes a field a list, unless there is nothing to choose from. A stored value stays even if it is not among them.
+// withChoices turns a field into a list, unless there are no choices. A stored value stays even if it is not among the choices.
 func withChoices(in input, choices []choice) input {
 	if len(choices) == 0 {
 		return in

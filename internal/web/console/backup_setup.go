@@ -41,7 +41,7 @@ func (p backupSetupPage) KeyDownload() template.URL {
 	return template.URL("data:application/octet-stream;base64," + base64.StdEncoding.EncodeToString([]byte(p.KeyFile))) //nolint:gosec // it is encoded
 }
 
-// Goes reports whether the typed address begins with a scheme, whose fields are then unfolded.
+// Goes reports whether the typed address begins with the given scheme. The fields for that scheme are then unfolded.
 func (p backupSetupPage) Goes(scheme string) bool {
 	return strings.HasPrefix(p.Address.Value, scheme+":")
 }

@@ -31,7 +31,7 @@ func (t Tiles) allowedIn(policy string) string {
 // A board is the panels of a dashboard for one period: part "board". assets/board.js keeps it current.
 type board struct {
 	boardPeriod
-	Source    string // the address of the part alone; "": it stands still
+	Source    string // the address of the part alone; "": the board is not updated
 	Signature string // changes with the definition
 	Panels    []panel
 	Tiles     Tiles
@@ -97,8 +97,8 @@ func only(q url.Values, names ...string) url.Values {
 // channelsPerPage is how many channels a device's history shows at a time.
 const channelsPerPage = 12
 
-// openBoard returns the view that a query names: a stored dashboard by id, a page of a
-// device's channels, or the dashboard of a type. next is where the channels go on, if they do.
+// openBoard returns the view that a query names: a stored dashboard by id, a page of a device's channels, or the
+// dashboard of a type. The result next is the position of the next page of channels, if there is one.
 func (s *server) openBoard(r *http.Request, actor iam.Actor, org auth.OrgID, q url.Values) (v *dashboard.View, next string, err error) {
 	ctx := r.Context()
 	switch {

@@ -15,10 +15,10 @@ import (
 
 // The pace of a boardFeed.
 const (
-	boardGather   = 100 * time.Millisecond // after a change, for those that come with it
+	boardGather   = 100 * time.Millisecond // the wait after a change, to collect changes that come with it
 	boardEvery    = 2 * time.Second        // from one read to the next, at least
 	boardIdle     = time.Minute            // and at most, which keeps ages and sliding ranges true
-	boardBackoff  = 5                      // reads are this many times as far apart as they take
+	boardBackoff  = 5                      // the time between reads is this multiple of their duration
 	maxBoardPause = 30 * time.Second
 	boardReadTime = time.Minute
 )
@@ -137,7 +137,7 @@ func (v *boardViewer) signal() {
 
 var staleEvent = []byte("event: stale\ndata:\n\n")
 
-// unsent returns the events that a viewer has yet to get, unless it must leave the feed.
+// unsent returns the events that a viewer has not received yet, unless the viewer must leave the feed.
 func (f *boardFeed) unsent(v *boardViewer) (events [][]byte, fits bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -213,7 +213,7 @@ func (f *boardFeed) pastDue() time.Time {
 	return f.pastAt.Add(max(every, boardBackoff*f.pastCost))
 }
 
-// update reads the board and wakes the viewers. It reports whether it read the past for the first time, or as pastDue had planned.
+// update reads the board and wakes the viewers. It reports whether it read the past, either for the first time or as pastDue had planned.
 func (f *boardFeed) update(ctx context.Context) (planned bool) {
 	f.mu.Lock()
 	f.begun++

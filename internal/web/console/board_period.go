@@ -19,7 +19,7 @@ type boardPeriod struct {
 	From, To int64  // Unix milliseconds
 	Step     int64
 	Zone     string
-	OwnZone  bool // the dashboard sets it; otherwise it is the viewer's, or UTC until a script has told that
+	OwnZone  bool // the dashboard sets it; otherwise it is the viewer's, or UTC until a script has reported that
 	Ranges   []tab
 	Calendar []tab // today, last month and the like
 

@@ -41,7 +41,7 @@ type boardStream struct {
 	expired   <-chan time.Time
 }
 
-// streamBoard keeps a page's board current until the request ends, or the viewer's access.
+// streamBoard keeps a page's board current until the request ends, or the viewer loses access.
 func (s *server) streamBoard(w http.ResponseWriter, r *http.Request, org auth.OrgID, open boardOpener) error {
 	access := s.Dashboards.WatchAccess(org) // before the check, so that no revocation falls in between
 	defer access.Close()
@@ -113,7 +113,7 @@ func (b *boardStream) send(feed *boardFeed, viewer *boardViewer) error {
 		}
 		return errViewerChanged // and has changed back
 	}
-	// The events are taken first, so that none was read after a revocation that this misses.
+	// The events are taken before the check, so that none of them was read after a revocation that the check misses.
 	if err := b.checkIfDue(); err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func (b *boardStream) send(feed *boardFeed, viewer *boardViewer) error {
 	return nil
 }
 
-// awaitExpiry has the viewer checked when their access runs out.
+// awaitExpiry schedules a check of the viewer for the time when their access expires.
 func (b *boardStream) awaitExpiry(v *dashboard.View) error {
 	at, err := v.Expires(b.r.Context())
 	if !at.IsZero() {

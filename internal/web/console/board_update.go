@@ -35,7 +35,7 @@ func (s *server) loadBoard(r *http.Request, o openedBoard) (*board, error) {
 	return b, nil
 }
 
-// withKey opens a view, and returns who may share it.
+// withKey opens a view, and returns the key that says which viewers may share it.
 func (open boardOpener) withKey(r *http.Request) (openedBoard, boardKey, error) {
 	o, err := open(r)
 	if err != nil {
@@ -94,7 +94,7 @@ func (s *server) readShared(r *http.Request, open boardOpener, key boardKey, w *
 	if err != nil {
 		return nil, err
 	}
-	// Panels check permissions while they load. What this viewer has gained meanwhile must not reach the others.
+	// Panels check permissions while they load. Rights that this viewer has gained meanwhile must not benefit the other viewers.
 	rights, err := o.view.Rights(r.Context())
 	if err != nil {
 		return nil, err
@@ -110,7 +110,7 @@ func (s *server) readShared(r *http.Request, open boardOpener, key boardKey, w *
 	return b, nil
 }
 
-// isRefusal tells a lack of access from a failure to check it.
+// isRefusal reports whether err is a lack of access, rather than a failure to check access.
 func isRefusal(err error) bool { return errors.Is(farewell(err), errSignedOut) }
 
 // eventLines continues the data of a server-sent event after each kind of line break.

@@ -14,14 +14,14 @@ const (
 	lookSeconds = 365 * 24 * 60 * 60
 )
 
-// A look is an organisation's brand on the pages before signing in. The zero look is KeepMQ's own.
+// A look is an organisation's brand on the pages before signing in. The zero value is KeepMQ's own brand.
 type look struct {
 	Name, Digest string
 	// Reference is the organisation's id, sealed. With a plain id, anybody could find out who is on this server.
 	Reference string
 }
 
-// lookOf returns the look of an organisation that has a brand. It checks no permission.
+// lookOf returns the brand that an organisation shows before signing in, if it has one. It checks no permission.
 func (s *server) lookOf(ctx context.Context, org auth.OrgID) (look, error) {
 	if org == "" || s.seal == nil {
 		return look{}, nil
@@ -38,7 +38,7 @@ func (s *server) lookOf(ctx context.Context, org auth.OrgID) (look, error) {
 	return look{name, digest, base64.RawURLEncoding.EncodeToString(sealed)}, err
 }
 
-// remember gives this browser's sign-in page the look from now on.
+// remember makes this browser's sign-in page show the brand from now on.
 func (l look) remember(w http.ResponseWriter) {
 	if l.Reference == "" {
 		return

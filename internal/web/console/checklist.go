@@ -39,7 +39,7 @@ func (s *server) checklist(ctx context.Context, actor iam.Actor, p *overviewPage
 		}
 		all = append(all, step)
 	}
-	if p.Operator { // before the alarm, whose address is asked by e-mail to confirm
+	if p.Operator { // before the alarm step, because the alarm's address must be confirmed by e-mail
 		all = append(all, setupStep{"Set up e-mail", "Send alarms, invitations and password resets.", "/server/mail", s.registry.People.SendsMail()})
 	}
 	if p.MayForAll("alert:write") {

@@ -167,8 +167,8 @@ func flatSchemaOf(c command.Definition) (s flatSchema, flat bool) {
 	return s, true
 }
 
-// commandInputs returns none for a command without a schema, one for each field of a flat schema,
-// and otherwise one for the whole payload.
+// commandInputs returns no input for a command without a schema, one input for each field of a flat schema, and
+// otherwise one input for the whole payload.
 func commandInputs(c command.Definition) (all []input) {
 	if c.Schema == nil {
 		return nil
@@ -189,7 +189,7 @@ func commandInputs(c command.Definition) (all []input) {
 		if field.Type == "boolean" && in.Choices == nil {
 			in.Choices = []choice{{"true", "yes"}, {"false", "no"}}
 		}
-		if in.Choices != nil { // nothing is sent to a machine because it came first in a list
+		if in.Choices != nil { // no value is sent to a machine just because it came first in a list
 			in.Choices = slices.Insert(in.Choices, 0, choice{})
 		}
 		all = append(all, in)

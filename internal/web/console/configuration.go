@@ -35,7 +35,7 @@ func (s *server) newFileLookup(ctx context.Context, actor iam.Actor, org auth.Or
 	}
 }
 
-// FileOf returns what the parts "from file" and "file note" are given: the file that an item comes from, or "".
+// FileOf returns the argument of the parts "from file" and "file note": the file that an item comes from, or "".
 func (f frame) FileOf(section, name string) string {
 	if f.files == nil {
 		return ""

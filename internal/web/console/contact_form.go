@@ -132,7 +132,7 @@ func destinationFields(c alert.Contact) []input {
 	return foldNamed(form, "daily_cap", "content_type", "stored")
 }
 
-// filterFields returns the fields that say what c gets, except for its rules.
+// filterFields returns the fields that choose c's notifications, except for its rules.
 func filterFields(c alert.Contact, devices string) []input {
 	cleared := input{Name: "cleared", Label: "When an alarm or a problem ends", Choices: []choice{{"send", "Send a message"}, {"skip", "Send nothing"}}}
 	if c.SkipCleared {

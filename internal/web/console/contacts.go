@@ -13,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/notify/alert"
 )
 
-// A contactRow is a contact as people read it.
+// A contactRow is a contact, prepared for display.
 type contactRow struct{ *alert.Recipient }
 
 // Way says how the contact is reached.
@@ -133,7 +133,7 @@ type contactPage struct {
 	Rules               []tick
 }
 
-// Due reports whether something is sent at any moment, so that the page has to look again.
+// Due reports whether a delivery may be sent at any moment, so that the page must refresh.
 func (p contactPage) Due() bool {
 	return !p.Contact.Disabled && p.Pages.First == "" && slices.ContainsFunc(p.Deliveries, due)
 }
@@ -191,7 +191,7 @@ func (s *server) showContactForm(w http.ResponseWriter, r *http.Request, actor i
 	if optional(err) != nil {
 		return err
 	}
-	for _, name := range c.Rules { // also deleted ones: without any, it would get the alarms of all rules
+	for _, name := range c.Rules { // also deleted rules: a contact without any rule would get the alarms of all rules
 		p.Rules = append(p.Rules, tick{"rules", name, name, true})
 	}
 	for _, rule := range rules {
@@ -227,7 +227,7 @@ func newSecret(plain secret.String) *shown {
 	return &shown{"The signing secret. It is shown only once", plain.Reveal()}
 }
 
-// changeContact makes one change to a contact, or has a test sent to it.
+// changeContact makes one change to a contact, or sends it a test.
 func (s *server) changeContact(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) (err error) {
 	r = collectWarnings(r)
 	ctx, org, id := r.Context(), f.Org.ID, r.PathValue("id")

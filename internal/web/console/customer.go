@@ -8,8 +8,8 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 )
 
-// A customer has only some of an organisation's devices, and does not manage them. Her console leaves out what is about running a
-// fleet. That only keeps it simple: what she may read is decided by the services, as for everybody.
+// A customer has only some of an organisation's devices, and does not manage them. A customer's console omits the pages for
+// running a fleet. That is only for simplicity: the services decide what a customer may read, as they do for everybody.
 
 const notificationsPath = "/notifications"
 
@@ -19,10 +19,10 @@ func (f frame) Customer() bool {
 	return (limited(rbac.DeviceRead) || limited(rbac.EventReceive)) && !f.may.Has(rbac.DeviceWrite)
 }
 
-// Shows reports whether a page should show a technical detail, which a customer sees only if she has the permission that manages it.
+// Shows reports whether a page should show a technical detail. A customer sees it only with the permission to manage it.
 func (f frame) Shows(managedWith string) bool { return !f.Customer() || f.May(managedWith) }
 
-// customerPages has the pages that a customer is offered, each with the permission that she needs for that.
+// customerPages has the pages that a customer is offered, each with the permission that it needs.
 var customerPages = map[string]rbac.Permission{
 	"/dashboards":     rbac.EventReceive,
 	"/devices":        rbac.DeviceRead,
@@ -43,7 +43,7 @@ var customerPages = map[string]rbac.Permission{
 	"/limits":       rbac.LimitWrite,
 }
 
-// suits reports whether a page belongs in this person's menu. Others than customers find their notifications among the contacts.
+// suits reports whether a page belongs in this person's menu. People who are not customers find their notifications among the contacts.
 func (f frame) suits(path string) bool {
 	if !f.Customer() {
 		return path != notificationsPath

@@ -35,7 +35,7 @@ func (p dashboardSettingsPage) SharedWith(group string) bool {
 
 var linkLives = []choice{{"1", "1 day"}, {"7", "7 days"}, {"30", "30 days"}, {"90", "90 days"}, {"365", "1 year"}}
 
-// ownGroups returns the groups all of whose devices somebody may read.
+// ownGroups returns the groups in which the actor may read every device.
 func (s *server) ownGroups(r *http.Request, actor iam.Actor, org auth.OrgID) (all []string, err error) {
 	reader, err := s.History.Reader(r.Context(), actor, org)
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 
 const failuresPerPage = 50
 
-// routeViews are what the templates of routes call.
+// routeViews has the methods that the templates of routes call.
 type routeViews struct{}
 
 // Badge returns the data of a state's badge.
@@ -121,7 +121,7 @@ func (s *server) showRoute(w http.ResponseWriter, r *http.Request, actor iam.Act
 	return s.render(w, r, p.status(), "route.html", p)
 }
 
-// unconfirmedEffects returns what the posted settings would do to a route's backlog, if Save was pressed for the first time.
+// unconfirmedEffects returns the effects of the posted settings on a route's backlog, if Save was pressed for the first time.
 func (s *server) unconfirmedEffects(r *http.Request, actor iam.Actor, f frame) []string {
 	if posted(r, "do") != "update" {
 		return nil
@@ -158,7 +158,7 @@ func (s *server) tryRoute(r *http.Request, actor iam.Actor, f frame, form *route
 	return err
 }
 
-// withoutSecrets makes a route valid that lacks them. A preview connects to nothing, and a form never has the stored ones.
+// withoutSecrets makes a route without secrets valid. A preview connects to nothing, and a form never has the stored secrets.
 func withoutSecrets(spec route.Spec) route.Spec {
 	if (spec.Options.Username != "" || spec.Options.SASL != "") && spec.Password.Reveal() == "" {
 		spec.Password = secret.New("unused")

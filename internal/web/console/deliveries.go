@@ -22,7 +22,7 @@ type deliveryPage struct {
 	Sent alert.Sent
 }
 
-// Due is that of contactPage.
+// Due is like contactPage.Due.
 func (p deliveryPage) Due() bool { return !p.Hook.Disabled && due(p.Sent.Delivery) }
 
 // Millis is how long an attempt took.
@@ -42,7 +42,7 @@ func (s *server) showDelivery(w http.ResponseWriter, r *http.Request, actor iam.
 	return s.render(w, r, p.status(), "delivery.html", p)
 }
 
-// resend has something sent to a webhook again.
+// resend sends a delivery to a webhook again.
 func (s *server) resend(w http.ResponseWriter, r *http.Request, actor iam.Actor, f frame) error {
 	id, delivery := r.PathValue("id"), r.PathValue("delivery")
 	if _, err := s.Alerts.Resend(r.Context(), actor, f.Org.ID, id, delivery); err != nil {

@@ -53,7 +53,7 @@ func postedState(r *http.Request) (desired.Change, error) {
 	return desired.Change{Values: values, Replace: true, IfVersion: &version, OnlyOwn: true}, err
 }
 
-// explainConflict words a stale version for somebody who has a form.
+// explainConflict rewords the error about a stale version for the user of a form.
 func explainConflict(err error) error {
 	if errs.CodeOf(err) == errs.Conflict {
 		return errs.E(errs.Conflict, "somebody has changed these values since you opened the page; copy your text, and open the page again")

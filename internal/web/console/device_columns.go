@@ -25,7 +25,7 @@ const (
 	usualValues      = 2   // of each device, if no column is chosen
 	maxValueText     = 40  // characters
 
-	// valueOrder and a channel sort the list by its latest values.
+	// valueOrder followed by a channel's name sorts the list by that channel's latest values.
 	valueOrder = "value:"
 
 	// columnsCookie remembers the chosen columns, for one organisation at a time.
@@ -51,11 +51,11 @@ type shownValue struct {
 	Time        time.Time
 }
 
-// Old reports whether the reading is too old to pass for the present one.
+// Old reports whether the reading is too old to be shown as current.
 func (v shownValue) Old() bool { return time.Since(v.Time) > time.Hour }
 
-// chosenColumns returns the channels that the request chooses, and remembers them. If it
-// chooses none, it returns those of the last time.
+// chosenColumns returns the channels that the request chooses, and remembers them. If the request chooses none,
+// it returns the previous choice.
 func chosenColumns(w http.ResponseWriter, r *http.Request, org auth.OrgID) ([]string, error) {
 	q := r.URL.Query()
 	if !q.Has("columns") {

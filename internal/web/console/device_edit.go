@@ -54,8 +54,8 @@ func digest(value string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// edited returns a posted field, and whether the person has changed it. Only those are
-// saved, so that the form does not undo what the device or a colleague has set meanwhile.
+// edited returns a posted field, and whether the person has changed it. Only changed fields are saved, so that
+// the form does not undo changes that the device or a colleague has made meanwhile.
 func edited(r *http.Request, name string) (string, bool) {
 	value := posted(r, name)
 	return value, r.PostForm.Has(name) && digest(value) != r.PostFormValue("before."+name)

@@ -38,7 +38,7 @@ func (s *server) eraseDevice(w http.ResponseWriter, r *http.Request, actor iam.A
 	return s.render(w, r, p.status(), "erase_device.html", p)
 }
 
-// erasePosted erases the device of a form. The form for deleted devices must not hit a successor.
+// erasePosted erases the device of a form. The form for deleted devices must not erase a new device with the same id.
 func (s *server) erasePosted(r *http.Request, actor iam.Actor, org auth.OrgID) (erasure.DeviceErasure, error) {
 	typ, id, _ := strings.Cut(posted(r, "device"), ":")
 	if posted(r, "deleted") != "" {

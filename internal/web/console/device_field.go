@@ -39,14 +39,14 @@ const (
 	maxProposals        = 20 // of each kind
 )
 
-// A deviceField is such a field, with what its form can do with it.
+// A deviceField describes a field that chooses devices, and the kinds of items that its form accepts.
 type deviceField struct {
 	Name    string
 	Devices int  // how many single devices it takes
 	Groups  int  // and how many groups
 	Type    bool // it takes a type
 	All     bool // it takes "all devices"
-	// Topics lets it name a topic, in organisations with free topics. There, the history tells a topic from a device.
+	// Topics lets the field name a topic, in organisations with free topics. There, the history decides whether a name is a topic or a device.
 	Topics bool
 }
 
@@ -102,7 +102,7 @@ func (c deviceChoice) condition(where string) string {
 	return "(" + chosen + ") and (" + where + ")"
 }
 
-// takes says in words what the field takes.
+// takes describes in words which items the field accepts.
 func (f deviceField) takes() string {
 	var ways []string
 	if f.Devices > 0 {
@@ -136,7 +136,7 @@ func (f deviceField) input(label, value string) input {
 	return in
 }
 
-// optional is input for a field that may stay empty, which then has a meaning.
+// optional is input for a field that may stay empty. The parameter empty says what that means.
 func (f deviceField) optional(label, value, empty string) input {
 	in := f.input(label, value)
 	in.Optional, in.Placeholder = true, empty
@@ -159,7 +159,7 @@ func (s *server) deviceFinder(actor iam.Actor, org records.Org) deviceFinder {
 	return deviceFinder{s.registry.Devices, s.Inventory, actor, org}
 }
 
-// posted reads a form's field. Before there was this field, forms had one for each kind, and a request may still have those.
+// posted reads a form's field. Earlier forms had one field for each kind, and a request may still have those fields.
 // The names in stored are accepted as they are, so that a deleted device does not keep its form from being saved.
 func (d deviceFinder) posted(r *http.Request, f deviceField, stored deviceChoice) (deviceChoice, error) {
 	text := strings.Join(slices.Concat(r.PostForm[f.Name], r.PostForm["pick"]), ",")
@@ -372,7 +372,7 @@ func (d deviceFinder) groups(ctx context.Context) ([]records.Group, error) {
 	return all, optional(err)
 }
 
-// groupsCalled returns the id of the group that has this id, or else those of all that have this name.
+// groupsCalled returns the id of the group that has this id, or else the ids of all groups that have this name.
 func groupsCalled(all []records.Group, name string) (ids []string) {
 	for _, g := range all {
 		if g.ID == name {
@@ -385,7 +385,7 @@ func groupsCalled(all []records.Group, name string) (ids []string) {
 	return ids
 }
 
-// groupIDs returns the id for each name. What may be an id is left to the service that takes it.
+// groupIDs returns the id for each name. A name that may be an id is passed on unchanged, for the service to check.
 func (d deviceFinder) groupIDs(ctx context.Context, f deviceField, names []string) (ids []string, err error) {
 	if len(names) == 0 {
 		return nil, nil
@@ -407,7 +407,7 @@ func (d deviceFinder) groupIDs(ctx context.Context, f deviceField, names []strin
 	return ids, nil
 }
 
-// groupItem writes a group by its name, if that is read as this group again.
+// groupItem writes a group by its name, if that name is parsed back to the same group.
 func groupItem(all []records.Group, id string) string {
 	for _, g := range all {
 		readable := g.Name != "" && g.Name == strings.TrimSpace(g.Name) && !strings.ContainsAny(g.Name, ",;")
@@ -418,7 +418,7 @@ func groupItem(all []records.Group, id string) string {
 	return "group " + id
 }
 
-// deviceItems writes each device without its type, if that is read as this device again.
+// deviceItems writes each device without its type, if that is parsed back to the same device.
 func (d deviceFinder) deviceItems(ctx context.Context, names []string) []string {
 	var ids []string
 	for _, name := range records.SplitNames(names) {

@@ -114,7 +114,7 @@ func (s *server) findDevices(r *http.Request, actor iam.Actor, p *devicesPage) e
 		p.Devices = append(p.Devices, deviceRow{Row: row})
 	}
 	if err := values.fill(ctx, &p.Columns, p.Devices); err != nil {
-		// The devices must stay manageable while the history is away.
+		// The devices must stay manageable while the history is unavailable.
 		s.log.ErrorContext(ctx, "read last values", "org", p.Org.ID, "err", err)
 		p.Notice, p.Columns = "The latest values cannot be read now.", valueColumns{}
 	}
@@ -148,7 +148,7 @@ func filterOf(q url.Values) bulk.Filter {
 	}
 }
 
-// groupChoices returns the groups to choose from; none if they are too many, or not for the person to see.
+// groupChoices returns the groups to choose from. It returns none if there are too many, or if the person may not see them.
 func (s *server) groupChoices(r *http.Request, actor iam.Actor, f frame) ([]choice, error) {
 	if !f.May("group:read") {
 		return nil, nil

@@ -88,8 +88,8 @@ func parseMetadata(text string) (map[string]any, error) {
 	return object, nil
 }
 
-// metadataPatch returns the JSON merge patch with what a person has changed in a text, or "" if that is nothing.
-// So it leaves alone the keys that somebody else has set meanwhile.
+// metadataPatch returns a JSON merge patch with a person's changes to a text, or "" if there are none. So it
+// does not touch the keys that somebody else has set meanwhile.
 func metadataPatch(shown, typed string) (string, error) {
 	before, err := parseMetadata(shown)
 	if err != nil {

@@ -38,7 +38,7 @@ func isRecentTopic(x refusal.Refusal) bool {
 	return x.Topic != "" && !x.Accepted && time.Since(x.Last) < recentRefusal
 }
 
-// diagnose returns what keeps the page's device from being online or from being heard, or nil.
+// diagnose returns the reason why the page's device is not online or its messages do not arrive, or nil.
 func (s *server) diagnose(ctx context.Context, actor iam.Actor, p devicePage) (*trouble, error) {
 	match := func(x refusal.Refusal) bool { return isConnect(x) || isRecentTopic(x) }
 	var otherwise *trouble

@@ -50,8 +50,8 @@ func safeFileName(title string) string {
 	return string(name[:min(len(name), 80)])
 }
 
-// endDownload returns what a handler returns after writing a file. A failure midway breaks the
-// answer off, so that the browser reports it and does not keep a part of the file as the whole.
+// endDownload returns a handler's result after it has written a file. A failure midway aborts the response, so
+// that the browser reports the failure and does not keep a partial file as if it were complete.
 func (s *server) endDownload(r *http.Request, file *download, err error) error {
 	if err == nil || !file.begun {
 		return err
@@ -80,6 +80,6 @@ func (d *download) Write(p []byte) (int, error) {
 		d.w.Header().Set("Content-Type", d.contentType)
 		d.w.Header().Set("Content-Disposition", disposition)
 	}
-	_ = http.NewResponseController(d.w).SetWriteDeadline(time.Now().Add(30 * time.Second)) // without one, it only takes longer to fail
+	_ = http.NewResponseController(d.w).SetWriteDeadline(time.Now().Add(30 * time.Second)) // without a deadline, a failure only takes longer
 	return d.w.Write(p)
 }

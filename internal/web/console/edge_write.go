@@ -43,7 +43,7 @@ func (w edgeWrite) What() string {
 	return w.Brief(append([]byte(fields.Point+" = "), fields.Value...))
 }
 
-// Outcome returns the command's status, but does not call a write failed that may have happened.
+// Outcome returns the command's status. It does not say "failed" for a write that may have happened.
 func (w edgeWrite) Outcome() string {
 	if w.Doubt == command.Unknown {
 		return link.Unknown
@@ -76,7 +76,7 @@ func (s *server) readEdgeWrites(r *http.Request, actor iam.Actor, f frame, d hub
 	if d.Writing == nil || len(d.Writing.Points) == 0 {
 		return edgeWrites{}, nil
 	}
-	choices := []choice{{}} // nothing is written because it came first in a list
+	choices := []choice{{}} // no point is written just because it came first in a list
 	for _, p := range d.Writing.Points {
 		choices = append(choices, choice{p.Name, p.Name + " (" + p.Takes() + ")"})
 	}

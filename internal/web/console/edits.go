@@ -74,8 +74,8 @@ func (s *server) stampForms(r *http.Request, page []byte) []byte {
 	return pageform.Stamp(page, s.reread(r, from.Page).Bytes(), from, r.PostForm)
 }
 
-// mergeEdits gives the fields of a stamped form that its sender has not touched their present values.
-// It reports false if it has answered with a conflict instead.
+// mergeEdits replaces the fields of a stamped form that its sender has not touched with their present values. It
+// returns false if it has answered with a conflict instead.
 func (s *server) mergeEdits(w http.ResponseWriter, r *http.Request, actor iam.Actor) (merged bool, _ error) {
 	if err := readEdits(r); err != nil {
 		return false, errs.Wrap(errs.Invalid, err, "This form is too large, or cannot be read. Send less, or use the command line.")
@@ -114,8 +114,8 @@ func readEdits(r *http.Request) error {
 	return nil
 }
 
-// whoChanged names the author of the latest audit record, since a form was shown, about a thing that the form or
-// its address names. Whoever may edit a thing may know that. Without such a record, it is "Somebody".
+// whoChanged names the author of the latest audit record about an item that the form or its address names, among the records
+// since the form was shown. Whoever may edit an item may know that name. Without such a record, it returns "Somebody".
 func (s *server) whoChanged(r *http.Request, actor iam.Actor, from pageform.Source) string {
 	const unknown = "Somebody"
 	f, err := s.frame(r, actor)
@@ -143,7 +143,7 @@ func (s *server) whoChanged(r *http.Request, actor iam.Actor, from pageform.Sour
 	return unknown
 }
 
-// namesIn returns what an address may be about. The person has just been shown its page, and so may see that.
+// namesIn returns the names that an address may refer to. The person has just been shown its page, and so may see those items.
 func namesIn(address string) []string {
 	u, _ := url.Parse(address) // it has been rendered
 	query := u.Query()

@@ -17,11 +17,11 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/mapper"
 )
 
-// anyTopic stands for the topics that belong to no device, where access to a source is asked.
+// anyTopic stands for the topics that belong to no device, in checks of access to a source.
 const anyTopic = ""
 
-// mapFeed gives a feed the organisation's mappings and decoders, if it has any. It returns may with one more
-// check, which makes the browser connect again when they have changed.
+// mapFeed gives a feed the organisation's mappings and decoders, if it has any. It returns the function may with
+// one more check, which makes the browser connect again when the mappings or decoders have changed.
 func (s *server) mapFeed(ctx context.Context, f *feed, org auth.OrgID, one records.DeviceName, may readCheck) (readCheck, error) {
 	topics, err := s.registry.Access.Topics(ctx, org)
 	if err != nil {
@@ -46,7 +46,7 @@ func (s *server) mapFeed(ctx context.Context, f *feed, org auth.OrgID, one recor
 	}, err
 }
 
-// allows reports whether the browser may have what a device sends, or anyTopic. f.mu must be held.
+// allows reports whether the browser may receive the messages of a device, or of anyTopic. f.mu must be held.
 func (f *feed) allows(source string) bool {
 	if f.only != "" {
 		return source == f.only
@@ -54,8 +54,8 @@ func (f *feed) allows(source string) bool {
 	return f.devices != nil && f.devices.Has(source)
 }
 
-// admitsMapped is admits in an organisation with mappings. It also admits what only a
-// decoder can tell the device of; readings decides about that. f.mu must be held.
+// admitsMapped is admits in an organisation with mappings. It also admits messages whose device is known only
+// after decoding; the method readings decides about those. f.mu must be held.
 func (f *feed) admitsMapped(text string) bool {
 	name, err := topic.ParseName(text)
 	if err != nil {
@@ -69,7 +69,7 @@ func (f *feed) admitsMapped(text string) bool {
 	return match.Role == mapping.Metadata || isEvent && f.allows(event.Type+":"+event.Device)
 }
 
-// readings makes what waits fit to be shown, oldest first.
+// readings converts the waiting samples for display, oldest first.
 func (f *feed) readings(waiting map[string]sample) []reading {
 	if f.viewer == nil {
 		f.decode(waiting)
@@ -141,7 +141,7 @@ func (f *feed) mayShow(source string) bool {
 	return f.allows(source)
 }
 
-// readingOf makes a device's event fit to be shown.
+// readingOf converts a device's event for display.
 func readingOf(e mapper.Event, name string, arrived time.Time) reading {
 	r := reading{Event: name, Time: arrived}
 	r.Type, r.ID, _ = strings.Cut(e.Source, ":")

@@ -43,5 +43,5 @@ func (in input) isUnusual() bool {
 	return in.Value != "" && in.Value != in.Usual && !isFirstChoice
 }
 
-// Required reports whether the browser insists on a value. It could not point to a field that is out of sight.
+// Required reports whether the browser must insist on a value. The browser could not point to a field that is hidden.
 func (in input) Required() bool { return !in.Optional && !in.Folded && in.When == "" && in.Does == "" }

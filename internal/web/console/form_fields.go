@@ -14,8 +14,8 @@ import (
 	"github.com/keepmq/keepmq/internal/web/console/pageform"
 )
 
-// kindChecks has the values of input.Type that are texts for the browser, each with what reads it. A
-// refused form is checked by all of them, so that a person sees every mistake at once: see package pageform.
+// kindChecks has the values of input.Type that the browser treats as plain text, each with its parser. A refused
+// form is checked by all of them, so that a person sees every mistake at once: see package pageform.
 var kindChecks = pageform.Checks{
 	"number":   onlyError(typedNumber),
 	"whole":    onlyError(typedInt),
@@ -49,7 +49,7 @@ var numberStyles = []struct {
 	{regexp.MustCompile(`^[+-]?\d{1,3}(\.\d{3})+(,\d+)?$`), strings.NewReplacer(".", "", ",", ".")},
 }
 
-// thousandsOrDecimals matches a number that may have either.
+// thousandsOrDecimals matches a number whose separator may mark either thousands or decimals.
 var thousandsOrDecimals = regexp.MustCompile(`^([+-]?[1-9]\d{0,2})[.,](\d{3})$`)
 
 // plainSigns replaces the spaces and minus signs that come with copied text.
@@ -57,8 +57,8 @@ func plainSigns(text string) string {
 	return strings.NewReplacer("−", "-", "–", "-").Replace(strings.Join(strings.Fields(text), " "))
 }
 
-// typedNumber reads a number as people type it, such as -15,5 or 1 200.5. A lone point marks
-// decimals, as it does wherever the console shows a number. A lone comma may not, so 1,500 is refused.
+// typedNumber reads a number as people type it, such as -15,5 or 1 200.5. A single point marks decimals, as it
+// does wherever the console shows a number. A single comma may be ambiguous, so 1,500 is refused.
 func typedNumber(field, text string) (float64, error) {
 	text = plainSigns(text)
 	if m := thousandsOrDecimals.FindStringSubmatch(text); m != nil && strings.Contains(text, ",") {

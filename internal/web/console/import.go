@@ -76,7 +76,7 @@ func channelList(field string) (names []string) {
 	return names
 }
 
-// describeImport words the result of an import. It returns an error that a person cannot mend.
+// describeImport describes the result of an import. It returns an error only if the person cannot fix it.
 func describeImport(report readingfile.Report, err error) (importAnswer, error) {
 	var question *readingfile.Question
 	var mistakes readingfile.Mistakes

@@ -94,7 +94,7 @@ func issuerForm(i credentials.Issuer, profile string) []input {
 	)
 }
 
-// submitIssuer handles the page's forms. Fetching keys saves nothing, so it has its own message.
+// submitIssuer handles the page's forms. Fetching keys is not a save, so it has its own message.
 func (s *server) submitIssuer(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	outcome := "saved"
 	if posted(r, "do") == "refresh" {

@@ -12,10 +12,10 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 )
 
-// This file has what every template calls to show a name in place of an id. Whatever has no name, is deleted, or is
-// hidden from the reader keeps its id.
+// This file has the functions that templates call to show a name in place of an id. An item that has no name, is
+// deleted, or is hidden from the reader keeps its id.
 
-// A labelLookup serves one page. Each function returns "" for what has no name, and asks the registry once for each id.
+// A labelLookup serves one page. Each function returns "" for an item without a name, and asks the registry once for each id.
 type labelLookup struct {
 	device func(source string) string // takes TYPE:ID
 	group  func(id string) string

@@ -23,7 +23,7 @@ type recipient struct {
 
 const useCommands = "One that you send from the Commands tab of its page waits for it."
 
-// liveRecipient tells the live page what became of the message that it has published.
+// liveRecipient reports to the live page whether the message that it has published can reach its device.
 func (s *server) liveRecipient(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
 	var answer recipient
 	name := r.PostFormValue("topic")

@@ -17,7 +17,7 @@ type removalPage struct {
 	frame
 	said
 	leavers.List
-	Me     bool // it is the person who looks
+	Me     bool // the member is the person who views the page
 	Inputs []input
 	Ending []access.Belonging // those for which there is no choice
 }
@@ -96,7 +96,7 @@ func (s *server) removeLeaver(w http.ResponseWriter, r *http.Request, actor iam.
 	switch {
 	case err != nil:
 		return showRefusal(w, r, actor, err, s.showRemoval, said{})
-	case actor.Principal.ID == person: // who leaves sees it no more
+	case actor.Principal.ID == person: // a person who leaves can no longer see the organisation
 		return redirect(w, r, "/")
 	case len(result.Items) == 0:
 		return s.warnAndLeadTo(w, r, actor, "/members", org.ID, "removed")

@@ -96,7 +96,7 @@ func (p panel) kind() panelKind {
 // Icon returns the name of the icon for the panel's kind.
 func (p panel) Icon() string { return p.kind().Icon }
 
-// Origin returns the one device that all lines are of, unless the whole board is about it. Of a control, it says what that does.
+// Origin returns the one device that all lines belong to, unless the whole board is about that device. For a control, it describes the action.
 func (p panel) Origin() string {
 	if p.IsControl() {
 		return p.Action()

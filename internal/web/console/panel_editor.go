@@ -178,7 +178,7 @@ func (s *server) savePanel(r *http.Request, actor iam.Actor, p panelPage) (dashb
 	return s.Dashboards.Create(r.Context(), actor, p.Org.ID, definition, dashboard.Sharing{})
 }
 
-// fillEditor adds the preview and all that can be chosen.
+// fillEditor adds the preview and all lists of choices.
 func (s *server) fillEditor(r *http.Request, actor iam.Actor, p *panelPage) error {
 	definition := dashboard.Definition{Name: "Preview", Type: p.Dashboard.Definition.Type, Range: p.Dashboard.Definition.Range}
 	definition.Zone = p.Dashboard.Definition.Zone

@@ -38,7 +38,7 @@ func scopeOf(s dashboard.PanelSource) string {
 
 // sourceIn reads what scopeOf wrote, and a channel if the text has one.
 func sourceIn(scope string) dashboard.PanelSource {
-	q, _ := url.ParseQuery(scope) // what is malformed names nothing
+	q, _ := url.ParseQuery(scope) // a malformed scope names nothing
 	return dashboard.PanelSource{Device: q.Get("device"), Type: q.Get("type"), Group: q.Get("group"), Channel: q.Get("channel")}
 }
 
@@ -94,7 +94,7 @@ func readPanelForm(values url.Values) panelForm {
 		}
 		if limit := field("limit", i); limit != "" {
 			n, _ := typedInt("limit", limit)
-			source.Limit = cmp.Or(n, -1) // the panel's check refuses what is no number
+			source.Limit = cmp.Or(n, -1) // the panel's check refuses a value that is not a number
 		}
 		f.Sources = append(f.Sources, source)
 	}

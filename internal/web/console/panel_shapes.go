@@ -35,7 +35,7 @@ func (p panel) limits() (all []float64) {
 	return all
 }
 
-// scale returns the panel's own ends, or else round ones around 0, the thresholds and the latest values of lines.
+// scale returns the panel's own bounds, or else round bounds that include 0, the thresholds and the latest values of the lines.
 func (p panel) scale(lines ...dashboard.Line) scale {
 	values := append(p.limits(), 0)
 	for _, line := range lines {

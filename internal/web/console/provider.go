@@ -25,7 +25,7 @@ type providerPage struct {
 	// Losses are those of the posted change, which is saved once the form comes back with their Digest.
 	Losses []people.Loss
 	Digest string
-	// HeldSecret carries a typed secret through that question, sealed.
+	// HeldSecret carries a typed secret, sealed, through the confirmation of the Losses.
 	HeldSecret string
 
 	DeletionLosses []people.Loss
@@ -98,7 +98,7 @@ func (s *server) editProvider(w http.ResponseWriter, r *http.Request, actor iam.
 	return leadTo(w, r, "/providers", f.Org.ID, "saved")
 }
 
-// digestOf tells one list of losses from another.
+// digestOf returns a digest that identifies a list of losses.
 func digestOf(losses []people.Loss) string {
 	sum := sha256.Sum256(fmt.Append(nil, losses))
 	return base64.RawURLEncoding.EncodeToString(sum[:])

@@ -24,7 +24,7 @@ const (
 	maxSuspects = 5
 )
 
-// A refusalsPage shows why clients were refused. With Who, it is about that client and those that may be it.
+// A refusalsPage shows why clients were refused. With Who, it shows that client, and unknown clients that may be the same one.
 type refusalsPage struct {
 	frame
 	Who, Search string

@@ -60,7 +60,7 @@ type resetPage struct {
 	TypedEmail string
 }
 
-// resetAsk shows the form of a reset link. It uses nothing up.
+// resetAsk shows the form of a reset link. It does not consume the link.
 func (s *server) resetAsk(w http.ResponseWriter, r *http.Request) error {
 	form, err := s.registry.People.CheckReset(r.Context(), secret.New(r.PathValue("code")))
 	if err != nil {

@@ -193,7 +193,7 @@ func (s *server) showRollout(w http.ResponseWriter, r *http.Request, actor iam.A
 	return s.render(w, r, p.status(), "rollout.html", p)
 }
 
-// pagerAfter leads through the list at first with the parameter "after".
+// pagerAfter returns a pager that uses the parameter "after", for the list whose first page has the address first.
 func pagerAfter(r *http.Request, next, first string) (p pager) {
 	if r.FormValue("after") != "" {
 		p.First = first

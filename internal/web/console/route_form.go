@@ -138,7 +138,7 @@ func (s *server) postedSource(r *http.Request, actor iam.Actor, page frame) (fro
 		}
 		source, typ = "type", chosen.Type
 	}
-	from = "#" // a route has one filter, so the condition must do if a type has several
+	from = "#" // a route has one filter, so if a type has several, the condition must select the devices
 	if filters := page.topics.EventFilters(cmp.Or(typ, "+")); len(filters) == 1 {
 		from = filters[0]
 	}
@@ -152,7 +152,7 @@ func (s *server) postedSource(r *http.Request, actor iam.Actor, page frame) (fro
 		}
 		return from, condition, nil
 	case "picked":
-		names, _ := json.Marshal(chosen.Devices) // so do several
+		names, _ := json.Marshal(chosen.Devices) // a list of strings always encodes too
 		if len(chosen.Devices) == 0 {
 			return "", "", routedDevices.refuse("enter %s", routedDevices.takes())
 		}

@@ -16,7 +16,7 @@ import (
 // maxHits is how many results of each kind a search shows.
 const maxHits = 6
 
-// A searchPage shows what the person may see of all that matches some words. assets/search.js shows it in a dialog.
+// A searchPage shows the matches for some words that the person may see. assets/search.js shows it in a dialog.
 type searchPage struct {
 	frame
 	Query  string

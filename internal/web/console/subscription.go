@@ -57,7 +57,7 @@ func (s *server) ownSubscription(ctx context.Context, actor iam.Actor, f frame) 
 	return nil, err
 }
 
-// saveSubscription saves a subscriptionForm, and returns the reason if no e-mail will come of it.
+// saveSubscription saves a subscriptionForm. If the person will get no e-mail from it, it returns the reason.
 func (s *server) saveSubscription(r *http.Request, actor iam.Actor, org auth.OrgID) (string, error) {
 	c := alert.Choice{Org: org, Severity: alert.Severity(posted(r, "severity")), Often: posted(r, "often")}
 	if r.PostForm.Has("gets") {

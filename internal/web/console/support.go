@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// A supportPage is where the server's operator asks to look into an organisation, and where that answers.
+// A supportPage is where the server's operator asks for access to an organisation, and where the organisation answers.
 type supportPage struct {
 	frame
 	said
@@ -24,7 +24,7 @@ func (s *server) showSupport(w http.ResponseWriter, r *http.Request, actor iam.A
 	}
 	all, err := s.registry.Members.Supports(r.Context(), actor, p.Org.ID)
 	if actor.Admin {
-		err = optional(err) // who has no access yet may not list the requests
+		err = optional(err) // somebody without access yet may not list the requests
 	}
 	if err != nil {
 		return err

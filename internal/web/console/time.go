@@ -33,7 +33,7 @@ func dayElement(t time.Time) template.HTML {
 
 var dateTime = regexp.MustCompile(`(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d)`)
 
-// markTimes turns the UTC times in text, written as time.DateTime, into what part "time" makes.
+// markTimes turns the UTC times in text, written as time.DateTime, into the markup of part "time".
 func markTimes(text string) template.HTML {
 	marked := dateTime.ReplaceAllString(template.HTMLEscapeString(text), `<time datetime="${1}T${2}Z" data-local="second">$0 UTC</time>`)
 	return template.HTML(marked) //nolint:gosec // escaped above

@@ -11,8 +11,8 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
-// A topicTreePage shows a live tree of topics. Its script subscribes as the person who looks,
-// so the broker decides which messages it gets.
+// A topicTreePage shows a live tree of topics. Its script subscribes as the person who views the page, so the
+// broker decides which messages it gets.
 type topicTreePage struct {
 	frame
 	Filter  string // given instead of the usual ones

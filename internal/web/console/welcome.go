@@ -31,7 +31,7 @@ func (s *server) showWelcome(w http.ResponseWriter, r *http.Request, actor iam.A
 	if err != nil {
 		return err
 	}
-	if me.Email == "" && pending == nil { // another account has that of the invitation
+	if me.Email == "" && pending == nil { // another account has the invitation's address
 		return redirect(w, r, startPath+"/you")
 	}
 	f, err := s.frame(r, actor)

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// repository is where links lead that leave docs/, because the program has no other files.
+// repository is the target of links that leave docs/, because the program embeds no other files.
 const repository = "https://github.com/keepmq/keepmq/blob/main/"
 
 // Address returns where a server shows the target of a link in the named page.

@@ -6,7 +6,7 @@ import (
 	"unicode"
 )
 
-// anchors are those that a page has given out so far.
+// anchors is the set of anchors that a page has used so far.
 type anchors map[string]bool
 
 // add returns the anchor of a heading by GitHub's rules: lower case, a hyphen for each

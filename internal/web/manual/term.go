@@ -16,7 +16,7 @@ type term struct {
 // endings may follow a stem within a word.
 var endings = []string{"", "s", "e", "es", "ed", "ing", "y", "ies", "ied"}
 
-// synonyms maps the stem of what people look for to the manual's words for it.
+// synonyms maps the stem of a search word to the manual's words for it.
 var synonyms = map[string][]string{
 	"2fa":       {"second factor"},
 	"color":     {"colour"},
@@ -53,7 +53,7 @@ func newTerm(word string) term {
 	return term{stems: slices.Compact(stems)}
 }
 
-// shortestStem keeps short words whole, because a shorter stem would be that of other words too.
+// shortestStem keeps short words whole, because a shorter stem would match other words too.
 const shortestStem = 4
 
 // stem cuts off the ending of a plural or a verb.

@@ -15,7 +15,7 @@ func (r *Request) WriteAlarms(ctx context.Context, out *csvsheet.Writer, f alarm
 	if err != nil {
 		return err
 	}
-	standing := map[string]bool{} // one that clears meanwhile comes again among the cleared
+	standing := map[string]bool{} // an alarm that clears meanwhile appears again among the cleared ones
 	return r.eachPage(ctx, func(a iam.Actor, page iam.Page) (string, error) {
 		alarms, next, err := r.Alarms.List(ctx, a, r.Org, f, page)
 		if err != nil {

@@ -58,7 +58,7 @@ func (r *Request) WriteDevices(ctx context.Context, out *csvsheet.Writer, f inve
 				values.add(out, tsdb.Name{Source: d.Name().String(), Channel: channel})
 			}
 			out.Text(d.Info.DeviceClass, strings.Join(groups[d.Name()], " "))
-			out.JSON(cmp.Or(d.StatedMetadata, d.Metadata)) // an import would make what the device has reported the owner's
+			out.JSON(cmp.Or(d.StatedMetadata, d.Metadata)) // an import would turn reported metadata into the owner's
 			if err := out.EndRow(); err != nil {
 				return "", err
 			}

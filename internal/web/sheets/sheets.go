@@ -1,6 +1,6 @@
 // Package sheets writes devices, alarms and readings as CSV for spreadsheets, for the API and the console alike.
 //
-// Lists are read page by page, so no transaction lasts as long as a download. A file is therefore not of one moment.
+// Lists are read page by page, so no transaction lasts as long as a download. A file is therefore not a snapshot.
 package sheets
 
 import (
@@ -21,7 +21,7 @@ import (
 // recheckEvery is how often access to readings is checked while they are written.
 const recheckEvery = time.Second / 2
 
-// A Request is one caller's download of one file. After an error, what was written must not pass for the whole.
+// A Request is one caller's download of one file. After an error, the partial output must not be mistaken for a complete file.
 type Request struct {
 	Access    access.Checker
 	Devices   *devices.Service

@@ -4,10 +4,10 @@
 // Explain shows every refused form in one way. A handler renders its page with the reason in a
 // <p role="alert">. Explain then finds the form that was sent, puts its input back, and shows each mistake at its field.
 //
-// That rests on two conventions of all our services: an error begins with the name of its field, and iam.Mistakes joins
-// several with semicolons. So "group id must be 1 to 36 letters; name is too long" marks the fields id and name, and
-// calls each by its label. Where a service has another word for a field, the field says so in data-called. What names no field
-// stays in the warning, which lists all mistakes.
+// That rests on two conventions of all our services: an error begins with the name of its field, and
+// iam.Mistakes joins several errors with semicolons. So "group id must be 1 to 36 letters; name is too long"
+// marks the fields id and name, and calls each by its label. Where a service has another word for a field, the
+// field says so in data-called. An error that names no field stays in the warning, which lists all mistakes.
 package pageform
 
 import (
@@ -25,7 +25,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 )
 
-// Checks has, for each value of a field's data-kind, what tells whether its text is of that kind.
+// Checks has, for each value of a field's data-kind, the function that checks whether the field's text is of that kind.
 type Checks map[string]func(field, text string) error
 
 // A mistake is one reason why a form was refused.
@@ -82,7 +82,7 @@ func forBrowser(text string) string {
 	return manualCommand.ReplaceAllString(text, `<a href="/manual/$1" target="_blank">the manual</a>`)
 }
 
-// mistakes divides a reason among the fields, and adds what the fields' own kinds find.
+// mistakes divides a reason among the fields, and adds the mistakes that the checks of the fields' kinds find.
 func (form *pageForm) mistakes(reason string, values url.Values, checks Checks) (all []mistake) {
 	for part := range strings.SplitSeq(reason, "; ") {
 		x := form.attribute(part, values)
@@ -137,7 +137,7 @@ func (form *pageForm) attribute(text string, values url.Values) mistake {
 	return mistake{text: text}
 }
 
-// named returns the field that an error calls so, or nil. "device type id" may also mean "type id" or "id".
+// named returns the field with the name that an error uses, or nil. "device type id" may also mean "type id" or "id".
 func (form *pageForm) named(name string) *formField {
 	words := plainWords(name)
 	for first := range words {
@@ -155,7 +155,7 @@ func plainWords(name string) []string {
 	return strings.FieldsFunc(strings.ToLower(name), func(c rune) bool { return strings.ContainsRune(" _.-", c) })
 }
 
-// words returns what the page calls a field, without a remark that follows.
+// words returns the field's label, without any remark that follows it.
 func (f *formField) words() string {
 	words := f.label.firstText()
 	if f.has("aria-label") || words == "" {
@@ -170,7 +170,7 @@ func (f *formField) words() string {
 	return words
 }
 
-// mark shows escaped text at the field, and unfolds what hides it.
+// mark shows escaped text at the field, and opens the folds that hide the field.
 func (f *formField) mark(id, text string) {
 	for _, fold := range f.folds {
 		fold.toggle("open", true)

@@ -101,7 +101,7 @@ func (t *token) toggle(key string, on bool) {
 type pageForm struct {
 	*token
 	fields []*formField
-	id     string // tells it from the page's other forms, and from the same form for another thing; see editForms
+	id     string // distinguishes it from the page's other forms, and from the same form for another item; see editForms
 }
 
 // A formField is a control with a name.
@@ -154,8 +154,8 @@ func (f *formField) isSecret() bool {
 	return f.get("type") == "password" || f.get("type") == "file" || f.get("autocomplete") == "one-time-code" || f.has("data-secret")
 }
 
-// sentForm returns the form that has posted values to a path, or nil if the page no longer has it.
-// Of several that could have, it is the one with most of those fields.
+// sentForm returns the form that has posted values to a path, or nil if the page no longer has it. If several
+// forms match, it returns the one with the most of the posted fields.
 func (m markup) sentForm(path string, values url.Values) (best *pageForm) {
 	most := 0
 	for _, form := range m.forms() {

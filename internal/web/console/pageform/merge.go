@@ -38,7 +38,7 @@ type Source struct {
 // A stamp describes a form as it was shown.
 type stamp struct {
 	Source
-	form    string            // a digest of what tells it from the page's other forms
+	form    string            // a digest of the id that distinguishes it from the page's other forms
 	action  string            // of the form; it is not sent along
 	layout  string            // a digest of its fields' names and hidden values
 	digests map[string]string // of its values, by the digests of their keys
@@ -239,9 +239,9 @@ func (m markup) editForms() []*pageForm {
 // Edits reports whether a page may have a form that needs a stamp.
 func Edits(page []byte) bool { return bytes.Contains(page, []byte(" data-edits")) }
 
-// Stamp adds a stamp to each form that edits something. The values are those of the same form in stored: the page as
-// it is rendered from the database alone. That differs from page if it shows what was typed, as after a mistake.
-// A form that stored lacks, such as one that confirms a preview, continues the form that has sent values, which may be nil.
+// Stamp adds a stamp to each form that edits something. The values come from the same form in stored, which is the page as
+// rendered from the database alone. It differs from page if page shows typed input, as after a mistake. If stored lacks a form,
+// such as one that confirms a preview, that form continues the form that has sent values. The parameter values may be nil.
 func Stamp(page, stored []byte, from Source, values url.Values) []byte {
 	stamps := map[string]stamp{}
 	for _, form := range parseMarkup(stored).editForms() {
@@ -256,7 +256,7 @@ func Stamp(page, stored []byte, from Source, values url.Values) []byte {
 			s, found = stamps[sent.form]
 		}
 		if found {
-			// After Back, a browser would put old values into the new page. They would pass for the person's changes.
+			// After Back, a browser would put old values into the new page. They would be mistaken for the person's changes.
 			form.set("autocomplete", "off")
 			form.source += `<input type="hidden" name="` + stampField + `" value="` + html.EscapeString(s.String()) + `">`
 		}
@@ -271,8 +271,8 @@ type Conflict struct {
 
 type conflictField struct{ key, stored string }
 
-// Merge replaces the values that the person has not touched by those of the form in stored, which is its Source as
-// it is now. If there is a Conflict, nothing may be saved.
+// Merge replaces the values that the person has not touched with those of the form in stored, which is the
+// form's Source page as it is now. If there is a Conflict, nothing may be saved.
 func Merge(values url.Values, stored []byte) *Conflict {
 	shown, _ := parseStamp(values.Get(stampField))
 	forms := parseMarkup(stored).editForms()
@@ -306,8 +306,8 @@ func (s slot) storedWords() string {
 	return s.value
 }
 
-// Show returns the page stored, with the conflict. If the form is still the same, it has the merged values, so that
-// saving it again decides for those. who has changed it meanwhile, as the beginning of a sentence.
+// Show returns the stored page with the conflict marked. If the form is still the same, it has the merged values, so that
+// saving it again confirms them. The parameter who names the author of the other change, as the beginning of a sentence.
 func (c *Conflict) Show(stored []byte, values url.Values, who string) []byte {
 	m := parseMarkup(stored)
 	text := who + " changed this while your form was open. Nothing was saved. The page now shows the present state; enter your change again."
