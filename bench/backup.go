@@ -47,7 +47,7 @@ type backups struct {
 	dir string
 }
 
-// place is the folder that the backups go to.
+// place returns the backup target's folder.
 func (k backups) place() string { return filepath.Join(k.dir, "usb") }
 
 // queued measures full backups and restores of queued messages.
@@ -68,7 +68,7 @@ func (k backups) queued(ctx context.Context, b *bench, r *Result) error {
 
 func queueTopic(session int) string { return fmt.Sprint("bench/backup/", session) }
 
-// queue leaves sessions behind with one MiB each.
+// queue creates offline sessions, each with one MiB of queued messages.
 func (k backups) queue(ctx context.Context, from, to int) error {
 	topic := func(i int) string { return queueTopic(from + i) }
 	_, err := k.open(ctx, to-from, func(i int) (*client, error) {
@@ -98,7 +98,7 @@ func (k backups) publish(ctx context.Context, n int, topic func(int) string) err
 	return err
 }
 
-// full makes a backup into an empty place, and calls meanwhile when it has begun.
+// full makes a backup into an empty target, and calls meanwhile once the backup has begun.
 func (k backups) full(ctx context.Context, meanwhile func() error) error {
 	if err := os.RemoveAll(k.place()); err != nil {
 		return err

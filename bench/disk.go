@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// diskUse is what a block device has been asked to do since the machine started.
+// diskUse holds the I/O counters of a block device since the machine started.
 type diskUse struct {
 	written int64 // bytes
 	flushes int64 // of its cache: about one for each sync

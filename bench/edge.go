@@ -18,10 +18,10 @@ import (
 	"github.com/keepmq/keepmq/internal/base/sleep"
 )
 
-// edgeSettle leaves out an agent's enrolment and the trial of its configuration.
+// edgeSettle is the warm-up that keeps an agent's enrolment and the trial of its configuration out of the measurement.
 const edgeSettle = 20 * time.Second
 
-// meterConfiguration is that of the guide "Read a Modbus meter", with the meter's address and further keys of its source.
+// meterConfiguration is the configuration from the guide "Read a Modbus meter", with placeholders for the address and further source keys.
 const meterConfiguration = `host: false
 sources:
   - name: meter
@@ -58,7 +58,7 @@ func edgeCases(meter string) []edgeCase {
 // edgeUse is the bytes that an agent has used so far.
 type edgeUse struct{ link, headers, disk int64 }
 
-// edgeRow measures what edge agents cost their link and their disk. Those of one build run at once.
+// edgeRow measures the network traffic and disk writes of edge agents. The agents of one build run concurrently.
 func edgeRow(ctx context.Context, b *bench, r *Result) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -90,7 +90,7 @@ func edgeRow(ctx context.Context, b *bench, r *Result) error {
 	})
 }
 
-// measureAgents returns what each case uses within d.
+// measureAgents returns the bytes that each case uses within d.
 func (k keepmq) measureAgents(ctx context.Context, dir string, cases []edgeCase, d time.Duration) (map[string]edgeUse, error) {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, err

@@ -24,7 +24,7 @@ const forwarderArg = "forwarder"
 // forwardEvery is how long the forwarder gathers events for one request.
 const forwardEvery = 100 * time.Millisecond
 
-// stackSite calls use with what people run instead of KeepMQ: Mosquitto, VictoriaMetrics, and a
+// stackSite calls use with the usual alternative to KeepMQ: Mosquitto, VictoriaMetrics, and a
 // forwarder between them. Each acknowledges before it has written anything.
 func (b *bench) stackSite(ctx context.Context, devices int, use func(*site) error) error {
 	peer, err := newMosquitto()

@@ -160,7 +160,7 @@ func habitRow(spec siteSpec, onCluster bool) func(context.Context, *bench, *Resu
 	}
 }
 
-// addHabitRatios compares each habit with the rows of the same run that its goal refers to, if they ran.
+// addHabitRatios compares each habit with the reference rows of its goal, if they were part of the same run.
 func addHabitRatios(rows []Result) {
 	named := func(name string) Result {
 		i := slices.IndexFunc(rows, func(r Result) bool { return r.Name == name })

@@ -109,7 +109,7 @@ func importCommand(ctx context.Context, broker *Broker, n int) (*exec.Cmd, error
 	return command, nil
 }
 
-// toggleDevice disables and enables a device five times a second until during ends. It
+// toggleDevice disables and enables a device five times a second until the context during ends. It
 // returns how many nanoseconds the requests took, sorted.
 func toggleDevice(ctx, during context.Context, broker *Broker, device string) ([]int64, error) {
 	var waits []int64

@@ -40,7 +40,7 @@ type pendingMessage struct {
 	sent   time.Time
 }
 
-// linkMQTT makes a link of c, which the fleet closes in the end.
+// linkMQTT wraps c in a link. The fleet closes c in the end.
 func (f *sensors) linkMQTT(c *client) link {
 	l := &mqttLink{c: c, pending: map[uint16]pendingMessage{}}
 	f.links = append(f.links, l)
@@ -97,7 +97,7 @@ func (l *mqttLink) close() {
 
 // A blockingLink sends each message with a call that returns at its acknowledgement. It makes one call at a time.
 type blockingLink struct {
-	// exchange sends a message, and returns when it did so.
+	// exchange sends a message, and returns the time at which it was sent.
 	exchange func(topic string, payload []byte) (time.Time, error)
 	release  func()     // frees the link's connections; it may be nil
 	busy     sync.Mutex // held during exchange

@@ -66,7 +66,7 @@ type siteRecorder struct {
 	c      *client
 }
 
-// start connects, and lets the server get to know the devices and their channels.
+// start connects, and warms the server up with the devices and their channels.
 func (s *siteRecorder) start(ctx context.Context) (err error) {
 	err = s.api.call(ctx, http.MethodPatch, "/orgs/"+s.org+"/recording", map[string]any{"enabled": true}, new(any))
 	if err != nil {

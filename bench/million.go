@@ -58,7 +58,7 @@ type largeFleet struct {
 	rest    *keepmqapi.Client
 	meters  *simulate.Meters
 	markers int           // events that were sent to see how far the recorder is
-	slowest time.Duration // to change a device during a job
+	slowest time.Duration // the longest time that a change of a device took during a job
 }
 
 // A fleetStep is something to measure.
@@ -167,7 +167,7 @@ func (f *largeFleet) job(ctx context.Context, step fleetStep) error {
 	return err
 }
 
-// changeSpare describes the spare device twice a second until during ends. A revocation would wait as long for the database.
+// changeSpare updates the spare device's description twice a second until during ends. A revocation would wait as long for the database.
 func (f *largeFleet) changeSpare(ctx, during context.Context) (slowest time.Duration, err error) {
 	for err == nil && sleep.For(during, 500*time.Millisecond) {
 		start := time.Now()

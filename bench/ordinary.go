@@ -32,7 +32,7 @@ func ordinaryRows() []row {
 	}
 }
 
-// ordinaryRow measures one site at a time, because they would share the counters of the disk.
+// ordinaryRow measures one site at a time, because concurrent sites would share the counters of the disk.
 func ordinaryRow(devices int) func(context.Context, *bench, *Result) error {
 	return func(ctx context.Context, b *bench, r *Result) error {
 		measure := func(s *site) error { return b.measureOrdinary(ctx, r, s) }
@@ -56,8 +56,8 @@ func isSingleServer(p Peer) bool {
 	return ok
 }
 
-// measureOrdinary has the sensors report, notes what that costs the site's servers, and checks that nothing was lost.
-// The warm-up leaves out logins and new channels.
+// measureOrdinary lets the sensors report, records the cost to the site's servers, and checks that nothing was lost.
+// A warm-up keeps logins and new channels out of the measurement.
 func (b *bench) measureOrdinary(ctx context.Context, r *Result, s *site) error {
 	r.Peers = append(r.Peers, s.name)
 	if _, err := s.report(ctx, b.settle, b.period); err != nil {

@@ -58,7 +58,7 @@ func sharedGroup(s shape) shape {
 
 // withFeature measures a shape at full speed on the peers that have a feature. They run
 // in fresh processes, because a WebSocket listener changes how Mosquitto serves all
-// its clients, and what a peer leaves behind here must not weigh on other rows.
+// its clients, and the state that a peer accumulates here must not slow down other rows.
 func withFeature(f feature, s shape) func(context.Context, *bench, *Result) error {
 	return func(ctx context.Context, b *bench, r *Result) error {
 		own := *b
@@ -83,7 +83,7 @@ func withFeature(f feature, s shape) func(context.Context, *bench, *Result) erro
 	}
 }
 
-// noteDuplicates counts what a round with QoS 2 delivered twice. If we did, the row fails.
+// noteDuplicates counts the messages that a round with QoS 2 delivered twice. A duplicate from KeepMQ fails the row.
 func (r *Result) noteDuplicates(peer string, m round) {
 	r.add("duplicates", peer, float64(m.extra))
 	if m.extra > 0 && isKeepMQ(peer) {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// The columns of the rows of recorded events, beside KeepMQ as a new organisation has it.
+// The columns that the rows of recorded events have besides that for KeepMQ with a new organisation's settings.
 const (
 	historyOffName = "history off"
 	stackName      = "Mosquitto + VictoriaMetrics"

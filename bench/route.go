@@ -145,7 +145,7 @@ func (k *router) await(ctx context.Context, reached func(routeStatus) bool) erro
 		if reached(route.Status) {
 			return nil
 		}
-		// Each question takes processor time from the route, so ask rarely while the end is far.
+		// Each status request takes processor time from the route, so poll rarely while the backlog is large.
 		if err := pause(ctx, max(10*time.Millisecond, time.Duration(route.Status.Lag)*2*time.Microsecond)); err != nil {
 			return err
 		}
@@ -203,5 +203,5 @@ func (k *router) send(_ context.Context, events []event) error {
 	return publishEvents(k.c, "site/hall/d%d/data", events)
 }
 
-// settle does nothing: what is acknowledged is in the backlog.
+// settle does nothing, because an acknowledged event is already in the backlog.
 func (k *router) settle(context.Context, event) error { return nil }

@@ -108,7 +108,7 @@ func (f *sensors) saturate(ctx context.Context, d time.Duration) (int64, error) 
 	return f.acked.Load() - before, err
 }
 
-// sendEach sends the reports of one period, and returns at the end of that.
+// sendEach sends the reports of one period, and returns when the period ends.
 func (f *sensors) sendEach(period time.Duration) error {
 	start := time.Now()
 	for _, due := range f.schedule(period) {

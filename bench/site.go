@@ -21,7 +21,7 @@ type site struct {
 	processes []*process
 	// count returns how many events of the first sensor are recorded. It is nil if none are.
 	count func(context.Context) (int64, error)
-	// flush writes what is recorded in its final form.
+	// flush writes the recorded events in their final form.
 	flush func(context.Context) error
 
 	// Only a site on KeepMQ has the fields below.
@@ -54,8 +54,8 @@ func (spec siteSpec) connectsForEachReport() bool {
 // formulaChannel is the channel that a site's formula computes.
 const formulaChannel = "computed"
 
-// ownSite calls use with a fresh KeepMQ, to which registered devices are connected. With history,
-// their organisation is as a new one, but for its rate limits and one alarm rule that never rings.
+// ownSite calls use with a fresh KeepMQ, to which registered devices are connected. With history, their
+// organisation has the default settings, except for its rate limits and one alarm rule that never fires.
 func (b *bench) ownSite(ctx context.Context, p Peer, spec siteSpec, use func(*site) error) error {
 	config := ""
 	if spec.route {
@@ -351,7 +351,7 @@ func (s *site) awaitReadings(ctx context.Context, channel string, want int64) er
 	})
 }
 
-// awaitCount waits until count returns want. It fails if that gets larger, takes too long, or a client has failed.
+// awaitCount waits until count returns want. It fails if the count exceeds want, the wait times out, or a client has failed.
 func (s *site) awaitCount(what string, want int64, count func() (int64, error)) error {
 	ctx, cancel := context.WithTimeout(s.sensors.ctx, startTimeout)
 	defer cancel()

@@ -12,7 +12,7 @@ import (
 )
 
 // upgrade opens a WebSocket on a TLS connection. Each write is one binary message.
-// Deadlines and the end of the connection stay those of nc.
+// The caller still uses nc to set deadlines and to close the connection.
 func upgrade(ctx context.Context, nc *tls.Conn) (io.ReadWriter, error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
