@@ -20,7 +20,7 @@ type entry struct {
 	owner   int
 }
 
-// tar writes an archive that holds nothing of the machine that built it.
+// tar writes an archive that does not depend on the machine that built it.
 func (r *release) tar(w io.Writer, all []entry) error {
 	t := tar.NewWriter(w)
 	for _, e := range all {

@@ -20,7 +20,7 @@ import (
 	"time"
 )
 
-// A release is what all its files have in common.
+// A release holds the settings that all files of a release share.
 type release struct {
 	version string
 	time    time.Time
