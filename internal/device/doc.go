@@ -1,5 +1,5 @@
-// Package device holds what is known about devices while they run, and what is asked of them:
-// presence, latest events, state, management requests and jobs for many at once.
+// Package device holds the runtime data of devices and the requests to them:
+// presence, latest events, state, management requests and jobs for many devices at once.
 //
-// Which devices exist, and how they prove who they are, belongs to iam.
+// The registry of devices and their authentication belong to iam.
 package device

@@ -31,7 +31,7 @@ func (im Importer) RegisterCertificates(ctx context.Context, p *Plan) {
 	}
 }
 
-// checkCertificates notes the fingerprints that would be refused as mistakes.
+// checkCertificates adds a mistake to the plan for each fingerprint that would be refused.
 func (im Importer) checkCertificates(ctx context.Context, p *Plan) error {
 	for rows := range slices.Chunk(p.withCertificates(), certificates.MaxRegistrations) {
 		err := im.Certificates.CheckRegistrations(ctx, im.Actor, im.Org, registrationsOf(rows))

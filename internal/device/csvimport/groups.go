@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
-// membersByGroup returns the rows with one of some outcomes, by the groups that they name.
+// membersByGroup returns the rows that have one of the given outcomes, by the groups that they name.
 func (p *Plan) membersByGroup(outcomes ...string) map[string][]*Row {
 	byGroup := map[string][]*Row{}
 	for i := range p.Rows {
@@ -24,7 +24,7 @@ func (p *Plan) membersByGroup(outcomes ...string) map[string][]*Row {
 	return byGroup
 }
 
-// planGroups notes the missing groups as mistakes. It skips those with a condition, which find their devices themselves.
+// planGroups notes the missing groups as mistakes. It skips groups with a condition, because the condition selects their members.
 func (im Importer) planGroups(ctx context.Context, p *Plan) error {
 	byGroup := p.membersByGroup(New, Exists)
 	for _, id := range slices.Sorted(maps.Keys(byGroup)) {
@@ -41,7 +41,7 @@ func (im Importer) planGroups(ctx context.Context, p *Plan) error {
 	return nil
 }
 
-// addToGroups puts the devices of the rows with some outcomes into their groups.
+// addToGroups adds the devices of the rows that have one of the given outcomes to their groups.
 func (im Importer) addToGroups(ctx context.Context, p *Plan, outcomes ...string) {
 	byGroup := p.membersByGroup(outcomes...)
 	for _, id := range p.Groups {

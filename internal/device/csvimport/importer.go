@@ -20,7 +20,7 @@ import (
 // The outcomes of a row.
 const (
 	New     = "new"    // it is yet to be created
-	Exists  = "exists" // and stays as it is, unless its details are updated
+	Exists  = "exists" // it stays as it is, unless its details are updated
 	Updated = "updated"
 	Created = "created"
 	Failed  = "failed"
@@ -70,7 +70,7 @@ type Importer struct {
 	Certificates *certificates.Service
 	Actor        iam.Actor
 	Org          auth.OrgID
-	CreatesTypes bool // that do not exist; otherwise they are mistakes
+	CreatesTypes bool // create missing types; otherwise they are mistakes
 }
 
 // Plan compares a list with the registry, and changes nothing.
@@ -172,7 +172,7 @@ func (d Device) record() records.Device {
 }
 
 // Apply creates the new types and devices, and notes the outcome in each row. It returns no
-// error, because the tokens of those that were created must be shown in any case.
+// error, because the tokens of the devices that were created must be shown in any case.
 func (im Importer) Apply(ctx context.Context, p *Plan) {
 	typeErrors := map[string]error{}
 	for _, t := range p.NewTypes {
@@ -208,7 +208,7 @@ func (im Importer) Apply(ctx context.Context, p *Plan) {
 	im.addToGroups(ctx, p, Created)
 }
 
-// Update gives the existing devices the details and groups that their rows have. Empty cells change nothing, nor do tokens and gateways.
+// Update applies the details and groups of each row to its existing device. Empty cells, tokens and gateways are ignored.
 func (im Importer) Update(ctx context.Context, p *Plan) {
 	for i := range p.Rows {
 		row := &p.Rows[i]

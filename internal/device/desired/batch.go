@@ -16,11 +16,11 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Permissions returns those that it takes to change a device's desired values.
+// Permissions returns the permissions that are needed to change a device's desired values.
 func Permissions() []rbac.Permission { return slices.Clone(toChange) }
 
 // A Batch changes the own desired values of many devices in its caller's transaction.
-// They are told as they are of changed defaults.
+// The devices are notified in the same way as after a change of defaults.
 type Batch struct {
 	// AuditEach gives each changed device an audit record. Without it, the caller writes one for all.
 	AuditEach bool
@@ -33,7 +33,7 @@ type Batch struct {
 	change  Change
 }
 
-// NewBatch checks a's permissions, and returns a Batch that applies a patch.
+// NewBatch checks the actor's permissions, and returns a Batch that applies a patch.
 func (s *Service) NewBatch(ctx context.Context, a iam.Actor, org auth.OrgID, patch document.Object) (_ *Batch, err error) {
 	b := &Batch{s: s, actor: a, change: Change{Values: patch}}
 	b.allowed, err = s.scopeOf(ctx, a, org, toChange)
@@ -48,7 +48,7 @@ func (s *Service) NewBatch(ctx context.Context, a iam.Actor, org auth.OrgID, pat
 	return b, err
 }
 
-// Store changes the devices, and says why it has left some as they are.
+// Store changes the devices. It returns the reason for each device that it has left unchanged.
 func (b *Batch) Store(ctx context.Context, tx *store.Tx, names []records.DeviceName) (refused map[records.DeviceName]string, _ error) {
 	session := b.session
 	session.Tx, session.defaults = tx, map[Target]document.Object{}

@@ -53,7 +53,7 @@ func (tx *session) writeDefaults(ctx context.Context, t Target, d Defaults) erro
 	return errs.While("store defaults", err)
 }
 
-// mayUseDefaults checks that a has permissions for every device that a type or a group has or gets.
+// mayUseDefaults checks that the actor has the permissions for every present and future device of a type or a group.
 func (s *Service) mayUseDefaults(ctx context.Context, a iam.Actor, org auth.OrgID, t Target, needs []rbac.Permission) error {
 	allowed, err := s.scopeOf(ctx, a, org, needs)
 	if err != nil {
@@ -71,7 +71,7 @@ func (s *Service) mayUseDefaults(ctx context.Context, a iam.Actor, org auth.OrgI
 	return allowed.checkGroup(t.Group)
 }
 
-// checkExists checks that there is a type or a group.
+// checkExists checks that the type or the group exists.
 func (tx *session) checkExists(ctx context.Context, t Target) (err error) {
 	if t.Group != "" {
 		_, err = records.ReadGroup(ctx, tx.Tx, tx.org, t.Group)
@@ -96,8 +96,8 @@ func (s *Service) Defaults(ctx context.Context, a iam.Actor, org auth.OrgID, t T
 	return d, err
 }
 
-// SetDefaults changes the defaults of a type or a group, and so the version of each of its devices.
-// That takes one row, however many devices it has. They are told in the background.
+// SetDefaults changes the defaults of a type or a group, which raises the version of each of its devices.
+// It writes one row, however many devices there are. The devices are notified in the background.
 func (s *Service) SetDefaults(ctx context.Context, a iam.Actor, org auth.OrgID, t Target, c Change) (d Defaults, err error) {
 	if err := s.mayUseDefaults(ctx, a, org, t, toChange); err != nil {
 		return d, err
@@ -156,7 +156,7 @@ type Summary struct {
 	Version int64
 }
 
-// ListDefaults returns the types, and then the groups, whose defaults a may read and that have some.
+// ListDefaults returns the types, and then the groups, that have defaults which the actor may read.
 func (s *Service) ListDefaults(ctx context.Context, a iam.Actor, org auth.OrgID) (visible []Summary, err error) {
 	allowed, err := s.scopeOf(ctx, a, org, toRead)
 	if err != nil {

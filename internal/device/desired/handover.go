@@ -11,7 +11,7 @@ import (
 )
 
 // handOver is a devices.HandoverHook. It deletes the device's own state and its named shadows, which have the former customer's
-// settings. Defaults apply as before, and no version goes back.
+// settings. Defaults apply as before, and no version decreases.
 func handOver(ctx context.Context, tx *store.Tx, org auth.OrgID, h records.Handover) (string, error) {
 	d := records.SplitName(h.Source)
 	const ofDevice = ` WHERE org = $1 AND type = $2 AND device = $3`

@@ -82,7 +82,7 @@ func (s *Service) Lagging(ctx context.Context, a iam.Actor, org auth.OrgID, f Fi
 	return all, cursor(previous.Last), nil
 }
 
-// checkFilter refuses a misspelt name, whose empty list would say that all is well.
+// checkFilter refuses a misspelt name, because its empty list would suggest that no device lags.
 func (s *Service) checkFilter(ctx context.Context, org auth.OrgID, visible scope, f Filter) error {
 	return s.view(ctx, org, func(tx *session) error {
 		if f.Type != "" {
@@ -101,7 +101,7 @@ func (s *Service) checkFilter(ctx context.Context, org auth.OrgID, visible scope
 }
 
 // mayLag returns the next devices that lagged at their last change, or whose defaults have changed since.
-// It also returns the range that it has looked at.
+// It also returns the range that it has scanned.
 func (tx *session) mayLag(ctx context.Context, visible scope, f Filter, previous records.DeviceRange) ([]records.DeviceName, records.DeviceRange, error) {
 	const hasState = `SELECT EXISTS (SELECT 1 FROM state_document WHERE org = $1)
 		OR EXISTS (SELECT 1 FROM state_type_default WHERE org = $1) OR EXISTS (SELECT 1 FROM state_group_default WHERE org = $1)`
@@ -156,7 +156,7 @@ func (tx *session) matching(ctx context.Context, fleet devices.Reach, where stri
 	return batch.Devices, err
 }
 
-// laggingAmong opens the documents of devices until it has found the most that are wanted.
+// laggingAmong decrypts the documents of the named devices, and returns the lagging ones. It stops when their number reaches most.
 func (tx *session) laggingAmong(ctx context.Context, names []records.DeviceName, most int) (found []Lagging, err error) {
 	for _, name := range names {
 		r, err := tx.read(ctx, downlink.Device{Org: tx.org, Type: name.Type, ID: name.ID})

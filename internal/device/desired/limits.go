@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// What one device may do. State shares the control database with sign-ins and revocations.
+// Limits for one device. They matter because state shares the control database with sign-ins and revocations.
 const (
 	writesPerSecond = 2
 	writeBurst      = 30
@@ -77,9 +77,9 @@ func (s *Service) awaitTurn(ctx context.Context, org auth.OrgID) (done func(), e
 
 var errBusy = errs.E(errs.Exhausted, "devices are changing their state faster than it can be stored; try again")
 
-// hasDrifted reports whether a device's own change has added to its difference, which it is then sent.
+// hasDrifted reports whether a device's own change has added to its delta. If so, the delta is sent to the device.
 //
-// A device that reports a value that it cannot change adds nothing, so that is the end of it. One
+// A device that reports a value that it cannot change adds nothing, so the exchange ends there. A device
 // that alternates between two settings that exclude each other is stopped by the rate limit.
 func (s *Service) hasDrifted(before, after record) bool {
 	if len(document.Diff(after.delta(), before.delta())) == 0 {
@@ -88,8 +88,8 @@ func (s *Service) hasDrifted(before, after record) bool {
 	return s.take(after.name(), "drift", time.Minute/driftsPerMinute, driftBurst)
 }
 
-// needsRepeat reports whether a shadow lags in a value that it has reported, and no binding message has brought it again.
-// The delta at its subscription may have had a version that it had seen, so it is sent one with its next update.
+// needsRepeat reports whether a shadow lags in a value that it has reported, and no binding message has delivered that value again.
+// The client may have discarded the delta at its subscription as a known version, so it gets another delta with its next update.
 func (s *Service) needsRepeat(r record) bool {
 	reportedAlready := document.Diff(r.delta(), document.Diff(r.desired(), r.Reported))
 	if r.Sent.hasDelivered(reportedAlready) {

@@ -21,11 +21,11 @@ type message struct {
 	isBinding bool
 }
 
-// An address has the topics of a device, as its organisation names them, and makes its messages.
+// An address holds the topics of a device, as its organisation names them, and builds the messages to that device.
 type address struct {
 	delta, desired topic.Name // zero: its type has no topics for state
 	deviceLevels   []int
-	shadow         string // what its shadow's topics begin with; "": it has no shadow
+	shadow         string // the prefix of its shadow's topics; "": it has no shadow
 	shadowName     string // of a named shadow
 	now            int64  // for timestamps, in Unix seconds
 }

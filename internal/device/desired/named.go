@@ -119,7 +119,7 @@ func (tx *session) shadowNames(ctx context.Context, d downlink.Device) ([]string
 	return names, errs.While("list named shadows", err)
 }
 
-// namedDeltas returns the differences of those named shadows of a device that are wanted.
+// namedDeltas returns the deltas of the device's named shadows for which wanted returns true.
 func (s *Service) namedDeltas(ctx context.Context, d downlink.Device, to address, wanted func(name string) bool) (all []message, err error) {
 	err = s.view(ctx, d.Org, func(tx *session) error {
 		names, err := tx.shadowNames(ctx, d)

@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// An outbox that has reached one of these takes no more messages.
+// An outbox that has reached one of these limits accepts no more messages.
 const (
 	maxOutbox      = 256
 	maxOutboxBytes = 2 << 20
@@ -27,18 +27,18 @@ const (
 	pushIfLagging                       // everyPush, if there is a difference
 	pushNamedDeltas                     // of all its named shadows
 	pushListedDeltas                    // of those in outbox.listed
-	pushToBackends                      // its defaults have changed, which backends have yet to hear
+	pushToBackends                      // its defaults have changed, and backends have not been notified yet
 
 	everyPush     = pushDelta | pushDesired | pushShadowDelta
 	afterChange   = everyPush | pushShadowUpdate | pushToBackends
 	afterOverflow = everyPush | pushShadowUpdate | pushNamedDeltas
 )
 
-// An outbox is what waits in memory for one device.
+// An outbox holds the messages that wait in memory for one device.
 type outbox struct {
 	messages []message
 	bytes    int
-	// due is read from the store when the messages are gone, so that many changes make one message.
+	// The state that is due is read from the store only when no message is queued, so that many changes make one message.
 	due    pushes
 	listed []string
 }
@@ -64,7 +64,7 @@ func (o *outbox) add(messages []message) {
 	}
 }
 
-// withOutbox lets edit change a device's outbox, which exists only while something is in it.
+// withOutbox calls edit with a device's outbox. An outbox exists only while it is not empty.
 func (s *Service) withOutbox(d downlink.Device, edit func(*outbox)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -95,7 +95,7 @@ func (s *Service) send(d downlink.Device, messages []message) {
 	s.queue.Wake(d)
 }
 
-// push has a device sent its state as it is by then.
+// push schedules messages for a device. They carry the state that it has at the time of sending.
 func (s *Service) push(d downlink.Device, what pushes) {
 	s.withOutbox(d, func(o *outbox) { o.due |= what })
 	s.queue.Wake(d)
@@ -125,7 +125,7 @@ func (s source) Next(ctx context.Context, d downlink.Device) (*downlink.Message,
 	return first, nil
 }
 
-// loadDue turns what is due for a device into messages.
+// loadDue reads a device's state, and builds the messages that are due.
 func (s *Service) loadDue(ctx context.Context, d downlink.Device) error {
 	unlock, err := s.deviceLocks.lock(ctx, d)
 	if err != nil {
@@ -192,7 +192,7 @@ func (s source) first(d downlink.Device) (m message) {
 }
 
 // Begin implements downlink.Source. It is called only if the message has a subscriber.
-// Commit point: a value is sent only after it is stored that the device may have it.
+// Commit point: before a value is sent, the store records that the device may have it.
 func (s source) Begin(ctx context.Context, d downlink.Device, _ *downlink.Message) (bool, error) {
 	err := s.noteSending(ctx, d, s.first(d))
 	return err == nil, err

@@ -14,7 +14,7 @@ import (
 // publishTimeout bounds the wait for the engine.
 const publishTimeout = 30 * time.Second
 
-// tellBackends publishes those of a device's messages that are a shadow's, in order. Sessions keep them
+// tellBackends publishes the shadow messages among a device's messages, in order. Sessions keep them
 // like any other message, and brokers deliver them to backends only.
 func (s *Service) tellBackends(ctx context.Context, org auth.OrgID, messages []message) {
 	from := auth.Principal{Org: org, Kind: auth.System, ID: auth.ShadowService}
@@ -34,7 +34,7 @@ func (s *Service) tellBackends(ctx context.Context, org auth.OrgID, messages []m
 	}
 }
 
-// publishReport publishes what a device has reported as an event, if its type asks for that, and waits until that is stored.
+// publishReport publishes a device's report as an event, if its type asks for that, and waits until the event is stored.
 func (c shadowCall) publishReport(ctx context.Context, table *mapping.Table) error {
 	values := document.Merge(nil, c.request.update.Reported) // without the nulls
 	name, isEvent := table.ReportTopic(c.shadow.Type, c.shadow.ID, c.shadow.Name)

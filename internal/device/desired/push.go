@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// Many devices are told pushBatch at a time. The next batch waits until they have their messages
+	// Devices are notified in batches of pushBatch. The next batch waits until they have their messages
 	// and their reports are stored, but no longer than maxBatchWait.
 	pushBatch    = 200
 	maxBatchWait = 2 * time.Second
@@ -91,7 +91,7 @@ func (s *Service) pushDefaults(ctx context.Context, t defaultsName) {
 	})
 }
 
-// serveMovedDevices tells devices that have joined or left a group with defaults, and those of a Batch.
+// serveMovedDevices notifies the devices that have joined or left a group with defaults, and those that a Batch has changed.
 func (s *Service) serveMovedDevices(ctx context.Context) {
 	for ctx.Err() == nil {
 		batch := pacer{Service: s}
@@ -101,7 +101,7 @@ func (s *Service) serveMovedDevices(ctx context.Context) {
 	}
 }
 
-// serveChangedDevices sends their difference to devices that may have got a recipient.
+// serveChangedDevices sends deltas to devices that have changed in the registry, and so may have a new recipient.
 func (s *Service) serveChangedDevices(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed := s.changedDevices.take(ctx)

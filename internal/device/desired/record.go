@@ -82,7 +82,7 @@ func (r *record) setReported(values document.Object, now time.Time) error {
 	return values.Check()
 }
 
-// clear deletes the document. Which keys are in doubt is kept, because a message may still be under way.
+// clear deletes the document. It remembers which keys are unconfirmed, because a message may still be in flight.
 func (r *record) clear() {
 	r.body = body{Sent: r.Sent.withoutValues()}
 	r.exists = false
@@ -184,7 +184,7 @@ func (tx *session) read(ctx context.Context, d downlink.Device) (r record, err e
 	return r, err
 }
 
-// defaultsOf returns the defaults of a device's type under those of its groups. Of two groups, the
+// defaultsOf returns the defaults of a device's type, overlaid by those of its groups. Of two groups, the
 // one whose id sorts last wins.
 func (tx *session) defaultsOf(ctx context.Context, d downlink.Device) (document.Object, error) {
 	const q = `SELECT id FROM state_group_default WHERE org = $1 AND body IS NOT NULL AND id IN (` + records.GroupsOfDevice + `)`

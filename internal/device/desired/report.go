@@ -79,7 +79,7 @@ func (g guard) Admit(ctx context.Context, m *engine.Message) (handed func(), err
 	return func() {}, nil
 }
 
-// errShadowAnswer keeps a device from forging another's desired state or jobs, on a front of an older version too.
+// errShadowAnswer keeps a device from forging another device's desired state or jobs, even if the front runs an older version.
 var errShadowAnswer = errs.E(errs.Denied, "only the server publishes on this topic; a device publishes on get, update and delete of its own shadow")
 
 // refused records why a message is refused, and returns the error for its sender. err may be nil.
@@ -116,7 +116,7 @@ func parseReport(match mapping.Match, m *engine.Message) (report sections, err e
 	return report, err
 }
 
-// storeReport stores a report on one of our own topics. One that changes and confirms nothing is not written.
+// storeReport stores a report that came on one of our own topics. A report that neither changes nor confirms anything is not written.
 func (s *Service) storeReport(ctx context.Context, match mapping.Match, m *engine.Message) error {
 	report, err := parseReport(match, m)
 	if err != nil {
@@ -153,7 +153,7 @@ func (s *Service) storeReport(ctx context.Context, match mapping.Match, m *engin
 	})
 }
 
-// checkSpeaksFor checks that a client receives and reports for a device.
+// checkSpeaksFor checks that a client may receive and report for a device.
 func (tx *session) checkSpeaksFor(ctx context.Context, who auth.Principal, d downlink.Device) error {
 	recipients, err := downlink.ReadRecipients(ctx, tx.Tx, d)
 	if err != nil {
@@ -165,7 +165,7 @@ func (tx *session) checkSpeaksFor(ctx context.Context, who auth.Principal, d dow
 	return nil
 }
 
-// updateByDevice is update for a change that a device asks for, within the limits of those.
+// updateByDevice is like update, for a change that a device requests. It applies the limits for such changes.
 func (s *Service) updateByDevice(ctx context.Context, x Shadow, who auth.Principal, edit func(*record) error,
 	announce func(to address, before, after record) []message,
 ) error {

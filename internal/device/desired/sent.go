@@ -37,13 +37,13 @@ type sentValue struct {
 	Below sentValues `json:"o,omitempty"`
 	Value string     `json:"v,omitempty"` // as JSON; empty if it is not known, which no report confirms
 
-	// Replaces says that it has followed another unconfirmed value. Only then are the other fields used.
+	// Replaces says that the value replaced another unconfirmed value. Only then are the other fields used.
 	Replaces bool     `json:"replaces,omitempty"`
 	Reported bool     `json:"reported,omitempty"` // the key's last report has this value, and came after it was sent
 	Delivery delivery `json:"delivery,omitempty"` // the best of all messages that had it
 }
 
-// A delivery says how sure it is that a device has taken a value. The numbers are stored.
+// A delivery says how certain it is that a device has applied a value. The numbers are stored.
 type delivery uint8
 
 const (
@@ -107,7 +107,7 @@ func (s sentValues) inDoubt(desired document.Object) document.Object {
 	return out
 }
 
-// afterSending adds the values of a message. One that the device is known to have needs no confirmation.
+// afterSending adds the values of a message. A value that the device is known to have needs no confirmation.
 func (s sentValues) afterSending(values, reported document.Object) sentValues {
 	out := sentValues{}
 	maps.Copy(out, s)
@@ -163,7 +163,7 @@ func (s sentValues) afterDelivery(values document.Object, how delivery) sentValu
 	return out
 }
 
-// hasDelivered reports whether binding messages have delivered those of the values that are unconfirmed.
+// hasDelivered reports whether each unconfirmed value in values has been delivered by a binding message.
 func (s sentValues) hasDelivered(values document.Object) bool {
 	for key, f := range values {
 		v, isUnconfirmed := s[key]
@@ -202,7 +202,7 @@ func (s sentValues) afterReport(patch, reported document.Object) sentValues {
 	return out
 }
 
-// withoutValues keeps only which keys are in doubt.
+// withoutValues forgets the values, and keeps only the unconfirmed keys.
 func (s sentValues) withoutValues() sentValues {
 	out := sentValues{}
 	for key, v := range s {
@@ -230,7 +230,7 @@ func (s sentValues) compacted(desired, reported document.Object) sentValues {
 	return out
 }
 
-// noteSending stores that a device may get the values of a message.
+// noteSending records in the store that a device may get the values of a message.
 func (s *Service) noteSending(ctx context.Context, d downlink.Device, m message) error {
 	isOutdated, err := s.updateSent(ctx, d, m, func(r record) sentValues {
 		sent := r.Sent.afterSending(m.values, r.Reported)
@@ -242,7 +242,7 @@ func (s *Service) noteSending(ctx context.Context, d downlink.Device, m message)
 	if err != nil || !isOutdated {
 		return err
 	}
-	// A value was taken back while the message waited, so the messages after it lack the key.
+	// A value was withdrawn while the message waited, so the messages after it lack the key.
 	s.withOutbox(d, func(o *outbox) {
 		if m.shadow == "" {
 			o.due |= everyPush

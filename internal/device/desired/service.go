@@ -1,9 +1,9 @@
-// Package desired keeps what each device should be set to and what it has reported, and sends it
+// Package desired stores the desired and the reported state of each device, and sends the device
 // the difference.
 //
 // A device's desired state is the defaults of its type, overlaid by those of its groups and then by
-// its own values. Its version rises with every change of any of these or of what it has reported,
-// and never falls. Reports are stored before they are acknowledged. What is sent to devices is not
+// its own values. Its version rises with every change of any of these or of its reported state,
+// and never falls. Reports are stored before they are acknowledged. Messages to devices are not
 // stored: a device gets the current difference whenever it subscribes.
 //
 // Values may be secrets. They are sealed at rest, and appear in no log and no audit record.
@@ -32,10 +32,10 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// outage is what callers see when the store fails.
+// outage is the error that callers see when the store fails.
 const outage errs.Outage = "desired state is unavailable; try again"
 
-// Config names what a Service is built on. Refusals and Now may be nil.
+// Config holds the dependencies of a Service. Refusals and Now may be nil.
 type Config struct {
 	DB        store.DB
 	Ring      *keyring.Ring
@@ -58,7 +58,7 @@ type Service struct {
 	// deviceLocks is held from reading or changing a document until its messages are in the outbox,
 	// so that they are in the order of their versions.
 	deviceLocks keyedLock[downlink.Device]
-	// A change by a device takes its organisation's lock, and then a place in writers.
+	// A change by a device acquires its organisation's lock, and then a slot in writers.
 	orgLocks       keyedLock[auth.OrgID]
 	writers        chan struct{}
 	waitingWriters atomic.Int64
@@ -93,7 +93,7 @@ func New(c Config) *Service {
 }
 
 // A scope is the devices whose state somebody may read or change. It has a Reach for each permission
-// that this takes.
+// that the operation needs.
 type scope []devices.Reach
 
 // Desired values go to a device as commands do, and reported ones come from it as events do.

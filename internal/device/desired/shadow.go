@@ -28,7 +28,7 @@ type shadowCall struct {
 }
 
 // serveShadow carries out a request to a device's shadow, and queues its answers. As on AWS, a
-// request that is rejected is still acknowledged. Only if the store fails is it not.
+// rejected request is still acknowledged. A request is left unacknowledged only if the store fails.
 func (s *Service) serveShadow(ctx context.Context, table *mapping.Table, m *engine.Message, thing, operation string) error {
 	c, err := s.newShadowCall(ctx, table, m.From, thing)
 	if err != nil {
@@ -116,7 +116,7 @@ func (c *shadowCall) carryOut(ctx context.Context, operation string, payload []b
 	return c.deleteShadow(ctx)
 }
 
-// answer sends the answer to a request that has changed nothing. The device is spared those to backends.
+// answer sends the answer to a request that has changed nothing. Answers to backends are not sent to the device.
 func (c shadowCall) answer(ctx context.Context, messages []message) {
 	if !c.isBackend {
 		c.send(c.shadow.Device, messages)
@@ -150,7 +150,7 @@ func (c shadowCall) getShadow(ctx context.Context) error {
 	return nil
 }
 
-// allowGet counts backends apart, so that they cannot use up a device's rate.
+// allowGet limits backends separately, so that they cannot use up a device's rate limit.
 func (c shadowCall) allowGet() error {
 	if !c.isBackend {
 		return c.allowRead(c.shadow.Device)
@@ -161,7 +161,7 @@ func (c shadowCall) allowGet() error {
 	return nil
 }
 
-// change is update within the limits of the caller. A backend's change is audited.
+// change calls update within the rate limits of the caller. A backend's change is audited.
 func (c shadowCall) change(ctx context.Context, edit func(*record) error, announce func(to address, before, after record) []message) error {
 	if !c.isBackend {
 		return c.updateByDevice(ctx, c.shadow, c.who, edit, announce)

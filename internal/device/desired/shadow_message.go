@@ -135,7 +135,7 @@ func (to address) shadowDelta(r record, token string) []message {
 	})
 }
 
-// newShadowDelta is shadowDelta for a version of which the device has not heard yet.
+// newShadowDelta is shadowDelta for a version that the device has not seen yet.
 func (to address) newShadowDelta(r record, token string) []message {
 	messages := to.shadowDelta(r, token)
 	for i := range messages {
@@ -144,7 +144,7 @@ func (to address) newShadowDelta(r record, token string) []message {
 	return messages
 }
 
-// shadowUpdated returns the messages about an update, but for its delta. before is nil if it is not known.
+// shadowUpdated returns the messages about an update, except for its delta. before is nil if it is not known.
 func (to address) shadowUpdated(before *record, after record, changes sections, token string) []message {
 	if to.shadow == "" {
 		return nil

@@ -27,7 +27,7 @@ func reject(code int, message string) error {
 	return errs.Wrap(errs.Invalid, &rejection{code, message}, message)
 }
 
-// rejectionOf returns how a request is answered that has failed with err.
+// rejectionOf returns the answer to a request that has failed with err.
 func rejectionOf(err error) rejection {
 	if r, ok := errors.AsType[*rejection](err); ok {
 		return *r

@@ -18,7 +18,7 @@ const sourceDevice = "device"
 // maxAuditedKeys is how many changed keys an audit record names.
 const maxAuditedKeys = 20
 
-// A Target is what has desired values: a group, a type, or a device of a type.
+// A Target is an owner of desired values: a group, a type, or a device of a type.
 type Target struct {
 	Type, Device, Group string
 	shadow              string // a named one of the device
@@ -154,7 +154,7 @@ type Change struct {
 	OnlyOwn bool
 }
 
-// apply returns the values after the change, and the patch to them from those before.
+// apply returns the values after the change, and the patch that leads from the old values to the new ones.
 func (c Change) apply(values document.Object, now time.Time) (after, changes document.Object) {
 	base := values
 	if c.Replace {
@@ -187,9 +187,9 @@ func keysOf(paths []document.Path, n int) []string {
 	return keys
 }
 
-// Set changes a device's own desired values, and returns its state when that is stored. A change
-// that changes nothing has the device sent its difference again. It keeps the version, unless the device
-// has AWS's topics: its SDKs discard a delta whose version they have seen.
+// Set changes a device's own desired values, and returns the device's state once it is stored. A change
+// without any effect still sends the device its delta again. It keeps the version, unless the device
+// has AWS's topics, because AWS's SDKs discard a delta whose version they have seen.
 func (s *Service) Set(ctx context.Context, a iam.Actor, d downlink.Device, c Change) (State, error) {
 	return s.SetShadow(ctx, a, Shadow{Device: d}, c)
 }
@@ -248,7 +248,7 @@ func (s *Service) SetShadow(ctx context.Context, a iam.Actor, x Shadow, c Change
 	return s.stateOf(ctx, r, allowed)
 }
 
-// checkDevice refuses a caller before it can hold a device's lock or the store's.
+// checkDevice checks the caller's rights early, so that a refused caller never holds the device's lock or the store's.
 func (s *Service) checkDevice(ctx context.Context, allowed scope, d downlink.Device) error {
 	return s.view(ctx, d.Org, func(tx *session) error { return allowed.checkDevice(ctx, tx.Tx, d) })
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
-// Beyond these, a subscription that waits to be looked at counts as one to everything.
+// Beyond these limits, a pending subscription is treated as a subscription to every topic.
 const (
 	maxSubscriptions = 1 << 18
 	maxFilter        = 512
@@ -99,8 +99,8 @@ func (s *Service) dueFor(ctx context.Context, sub subscription) (map[downlink.De
 	return due, err
 }
 
-// matchSubscription returns what a subscription takes for the devices that it names, and what it
-// takes with a wildcard in place of the device.
+// matchSubscription returns the pushes that a subscription matches for the devices that it names, and the
+// pushes that it matches with a wildcard in place of the device.
 func matchSubscription(table *mapping.Table, sub subscription) (named map[downlink.Device]pushes, forOwn pushes) {
 	states, shadowTypes := table.StateFilters(), table.ShadowTypes()
 	if len(states)+len(shadowTypes) == 0 {
@@ -141,7 +141,7 @@ func matchSubscription(table *mapping.Table, sub subscription) (named map[downli
 	return named, forOwn
 }
 
-// matchShadowDeltas returns which deltas of shadows a filter takes, and of which thing, or "+".
+// matchShadowDeltas returns which shadow deltas a filter matches, and the name of their thing or "+".
 func matchShadowDeltas(filter topic.Filter) (thing string, what pushes) {
 	if both, ok := filter.Intersect(mapping.ShadowDeltas); ok {
 		thing, what = strings.Split(both.String(), "/")[thingLevel], pushShadowDelta

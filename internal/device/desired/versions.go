@@ -13,15 +13,15 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A restore skips more versions than a device can have had since the backup. That is well above
-// what its reports may add, and still keeps versions within 31 bits for six years of lost time.
+// A restore skips more versions than a device can have had since the backup. The step is well above
+// the number that reports can add, and still keeps versions within 31 bits for six years of lost time.
 const (
 	skippedPerSecond = 10
 	skippedAtLeast   = 1000
 )
 
 // SkipVersions raises the version of every device of an organisation that is being restored from a
-// backup of some age. Otherwise its devices would discard all that they are sent as outdated.
+// backup of the given age. Otherwise the devices would discard all new messages as outdated.
 func SkipVersions(ctx context.Context, tx *store.Tx, org auth.OrgID, age time.Duration) error {
 	skipped := skippedAtLeast + int64(max(age, 0)/(time.Second/skippedPerSecond))
 	const q = `INSERT INTO state_org (org, version, bytes) SELECT id, CAST($2 AS BIGINT), 0` + records.FromOrg + `

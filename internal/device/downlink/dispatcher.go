@@ -1,7 +1,7 @@
-// Package downlink sends a device what waits for it, once the device has subscribed.
+// Package downlink sends pending messages to a device once the device has subscribed.
 //
-// It stores nothing: a Source keeps the messages, and is told what became of each. A Queue has one
-// message of a device under way at a time, so those that it subscribes to keep their order.
+// It stores nothing: a Source keeps the messages, and is told the outcome of each. A Queue has one
+// message per device in flight at a time, so the messages that the device subscribes to keep their order.
 package downlink
 
 import (
@@ -27,7 +27,7 @@ type Device struct {
 	Type, ID string
 }
 
-// A Message is what waits for a device. Its fields are those of broker.Direct.
+// A Message is a pending message to a device. Its fields are those of broker.Direct.
 type Message struct {
 	ID            string
 	Topic         topic.Name
@@ -38,13 +38,13 @@ type Message struct {
 	Expires       time.Time
 	// Transient says that it does not wait for a subscriber. Without one, End is told NotSent.
 	Transient bool
-	// AnswerTo, unless it is zero, is the only recipient that gets it. With a credential of its own, that needs no subscription.
+	// AnswerTo, unless it is zero, is the only recipient. If that recipient has its own credential, it needs no subscription.
 	AnswerTo auth.Principal
-	// Later are messages on other topics. One goes first if only it has a subscriber, for the length of subscribeGrace.
-	// One with the same ID is this message on another topic, and does not wait.
+	// Later are messages on other topics. One of them overtakes this message if, for subscribeGrace, only it has a subscriber.
+	// An entry with the same ID is this message on another topic, and does not wait.
 	Later []*Message
-	// Notice says that it tells the device something that it can also ask for. Notices have no order, and
-	// wait for subscribeGrace after a new subscription, so that a device which does ask is not told twice.
+	// Notice marks a message whose content the device can also request. Notices have no order, and wait for
+	// subscribeGrace after a new subscription, so that a device which does request the content does not get it twice.
 	Notice bool
 }
 
@@ -52,7 +52,7 @@ type Message struct {
 type Source interface {
 	// Next returns the first message that waits and has not expired, or nil.
 	Next(context.Context, Device) (*Message, error)
-	// Begin is called before a message is sent. With false it is not, and Next is asked again.
+	// Begin is called before a message is sent. If it returns false, the message is not sent, and Next is called again.
 	Begin(context.Context, Device, *Message) (bool, error)
 	// End is told the outcome after Begin. It is called until it succeeds or the server stops.
 	End(context.Context, Device, *Message, broker.Outcome) error
@@ -63,7 +63,7 @@ type Brokers interface {
 	SendDirect(context.Context, broker.Direct) (broker.Outcome, error)
 }
 
-// Config names what a Dispatcher is built on. Every field is required.
+// Config holds the dependencies of a Dispatcher. Every field is required.
 type Config struct {
 	Brokers    func() Brokers // a function, because they are built after the services
 	Recipients func(context.Context, Device) ([]Recipient, error)
@@ -114,7 +114,7 @@ func (d *Dispatcher) Run(ctx context.Context) {
 	d.workers.Wait()
 }
 
-// OnSubscribe has observe called like Subscribed. It must not block. Call it before clients connect.
+// OnSubscribe registers a callback for each call of Subscribed. The callback must not block. Register it before clients connect.
 func (d *Dispatcher) OnSubscribe(observe func(who auth.Principal, filter string)) {
 	d.observers = append(d.observers, observe)
 }
@@ -142,7 +142,7 @@ func (d *Dispatcher) Subscribed(who auth.Principal, filter string) {
 	}
 }
 
-// watch has w woken when one of the recipients subscribes to one of some topics, until the result is called.
+// watch wakes w whenever one of the recipients subscribes to one of the topics, until stop is called.
 func (d *Dispatcher) watch(w *worker, recipients []Recipient, names []topic.Name) (stop func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -36,7 +36,7 @@ func (w *worker) lookUp(ctx context.Context) (*Message, *broker.Direct, error) {
 			topics = append(topics, m.Topic)
 		}
 	}
-	// Watch first, then ask: a subscription in between is heard.
+	// Watch first, then ask the brokers, so that a subscription in between is not missed.
 	w.unwatch()
 	w.unwatch = w.d.watch(w, recipients, topics)
 	for _, m := range messages {
@@ -81,8 +81,8 @@ func (w *worker) holds(m *Message, overtakes bool) bool {
 	return true
 }
 
-// probe returns the first recipient that subscribes to a message, or nil. With unsubscribed,
-// any connection counts that has the device's own credential and may receive it.
+// probe returns the first recipient that subscribes to a message, or nil. If unsubscribed is set,
+// a connection counts without a subscription if it has the device's own credential and may receive the message.
 func (d *Dispatcher) probe(ctx context.Context, recipients []Recipient, m *Message, unsubscribed bool) (*broker.Recipient, error) {
 	for _, recipient := range recipients {
 		if m.AnswerTo != (auth.Principal{}) && m.AnswerTo != recipient.Who {

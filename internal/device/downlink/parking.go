@@ -15,7 +15,7 @@ import (
 const (
 	// maxResident is how many workers a queue may have for an organisation before it parks the devices that have no subscriber.
 	maxResident = 1000
-	// recheckPause is the time between two parked devices that are looked up without news of a subscription.
+	// recheckPause is the pause between two lookups of parked devices that no subscription has triggered.
 	recheckPause = 10 * time.Millisecond
 )
 
@@ -55,7 +55,7 @@ type relay struct {
 	who   auth.Principal
 }
 
-// park replaces the worker by its device's name, if the queue has many and it was not woken meanwhile.
+// park ends the worker and keeps only its device's name, if the queue has many workers and this one was not woken meanwhile.
 func (w *worker) park() bool {
 	w.d.mu.Lock()
 	defer w.d.mu.Unlock()
@@ -67,7 +67,7 @@ func (w *worker) park() bool {
 	return true
 }
 
-// addParked needs d.mu.
+// addParked parks a device. The caller holds d.mu.
 func (q *Queue) addParked(device Device, recipients []Recipient) {
 	p := q.parked[device.Org]
 	if p == nil {
@@ -87,7 +87,7 @@ func (q *Queue) addParked(device Device, recipients []Recipient) {
 }
 
 // Offer is WakeInTurn for a caller that has just stored one message for the device, and knows its recipients and
-// the ways to send it, of which only the topics count. A queue that has many workers parks the device
+// the ways to send it. Only the topics of ways are used. A queue that has many workers parks the device
 // without asking its Source, unless somebody subscribes.
 func (q *Queue) Offer(ctx context.Context, device Device, recipients []Recipient, ways []*Message) error {
 	select {
@@ -105,7 +105,7 @@ func (q *Queue) Offer(ctx context.Context, device Device, recipients []Recipient
 		q.wakeLocked(device, time.Time{}, endTurn)
 		return nil
 	}
-	// Park first, then ask: a subscription in between is heard.
+	// Park first, then ask the brokers, so that a subscription in between is not missed.
 	q.addParked(device, recipients)
 	q.d.workers.Go(func() {
 		mayBeWanted := slices.ContainsFunc(ways, func(m *Message) bool {
@@ -123,7 +123,7 @@ func (q *Queue) Offer(ctx context.Context, device Device, recipients []Recipient
 	return nil
 }
 
-// isParked needs d.mu.
+// isParked reports whether a device is parked. The caller holds d.mu.
 func (q *Queue) isParked(device Device) bool {
 	p := q.parked[device.Org]
 	return p != nil && p.all.has(device)
@@ -192,7 +192,7 @@ func (d *Dispatcher) wakeRelayed(ctx context.Context) error {
 	return nil
 }
 
-// recheck slowly looks up all parked devices, because messages expire and the news of a subscription can be lost.
+// recheck slowly looks up all parked devices, because messages expire and the notification of a subscription can be lost.
 func (d *Dispatcher) recheck(ctx context.Context) error {
 	d.mu.Lock()
 	orgs := map[*Queue][]auth.OrgID{}
@@ -213,7 +213,7 @@ func (d *Dispatcher) recheck(ctx context.Context) error {
 	return nil
 }
 
-// parkedIn yields those devices of one of an organisation's sets that are still parked. It works on a copy.
+// parkedIn yields the devices of the chosen set that are still parked. It works on a copy of the set.
 func (q *Queue) parkedIn(org auth.OrgID, choose func(*parked) deviceSet) iter.Seq[Device] {
 	q.d.mu.Lock()
 	defer q.d.mu.Unlock()

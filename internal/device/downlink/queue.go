@@ -15,7 +15,7 @@ import (
 const (
 	minPause = time.Second // after an error
 	// minIdlePause applies to a device without a subscription. Its SUBSCRIBE ends the pause, unless a busy
-	// front has dropped the news of it.
+	// front has dropped the notification.
 	minIdlePause = 30 * time.Second
 	maxPause     = 5 * time.Minute
 )
@@ -45,8 +45,8 @@ func (q *Queue) Wake(device Device) {
 	q.wakeLocked(device, time.Time{}, func() {})
 }
 
-// WakeInTurn is Wake for a loop over a fleet. It waits while the devices before are being looked up,
-// though not for their acknowledgements. It fails only when ctx ends. Do not call it within a transaction.
+// WakeInTurn is Wake for a loop over a fleet. It waits for the lookups of earlier devices,
+// but not for their acknowledgements. It fails only when ctx ends. Do not call it within a transaction.
 func (q *Queue) WakeInTurn(ctx context.Context, device Device) error {
 	return q.wakeInTurn(ctx, device, time.Time{})
 }
@@ -191,7 +191,7 @@ func (w *worker) retire() bool {
 	return true
 }
 
-// remove needs d.mu.
+// remove removes the worker from its queue. The caller holds d.mu.
 func (w *worker) remove() {
 	delete(w.workers, w.device)
 	w.resident[w.device.Org]--
@@ -216,7 +216,7 @@ func (w *worker) send(ctx context.Context, m *Message, direct broker.Direct) (pr
 	if sendErr != nil {
 		outcome = broker.Unconfirmed
 	}
-	// An acknowledgement that is forgotten would have the message sent twice.
+	// If an acknowledgement were not recorded, the message would be sent twice.
 	retry := sleep.Backoff{Min: minPause / 10, Max: 5 * minPause}
 	for attempt := 0; ; attempt++ {
 		err := w.source.End(ctx, w.device, m, outcome)

@@ -2,13 +2,13 @@ package inventory
 
 import "slices"
 
-// blockSize is how many devices a block has after a split, which happens at twice as many.
+// blockSize is how many devices a block has after a split. A block is split at twice that size.
 const blockSize = 256
 
 // A block has some neighbouring devices, in the order of compareNames. It is never empty.
 type block struct {
 	devices []summary
-	version uint64 // changes with its devices, and is that of no other block
+	version uint64 // changes when its devices change; unique among all blocks
 	grams   gramFilter
 }
 

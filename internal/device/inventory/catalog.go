@@ -38,7 +38,7 @@ func newCatalog(r reader, batch int) *catalog {
 	return &catalog{reader: r, batch: batch, turn: make(chan struct{}, 1), stale: map[records.DeviceName]struct{}{}}
 }
 
-// markStale has devices read again by the next update. It reports false if too many wait.
+// markStale marks devices to be read again by the next update. It reports false if too many are marked.
 func (c *catalog) markStale(names ...records.DeviceName) bool {
 	c.staleMu.Lock()
 	defer c.staleMu.Unlock()
@@ -126,7 +126,7 @@ func (c *catalog) refresh(ctx context.Context) error {
 	return nil
 }
 
-// choose picks a page, with the alarms and refusals that there are now.
+// choose picks a page, using the current alarms and refusals.
 func (c *catalog) choose(p *page, alarms nameset.Set, refusals []refusal.Refusal) (choice, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 // maxMetadata is how many bytes of metadata a summary can hold.
 const maxMetadata = 255
 
-// errNotInSummaries says that a device has more metadata, or a longer firmware version, than its summary.
+// errNotInSummaries says that a device's metadata or firmware version is too long for its summary.
 var errNotInSummaries = errors.New("the summaries lack what the condition asks about")
 
 // A summaryCondition applies a condition to summaries, which is several times faster than reading each device
@@ -36,7 +36,7 @@ func newSummaryCondition(where string) *summaryCondition {
 	}
 }
 
-// canDecide reports whether the summaries of an index have all that c asks about.
+// canDecide reports whether the summaries of an index have all the data that c needs.
 func (c *summaryCondition) canDecide(x *index) bool {
 	lacking := c.UsesMetadata && x.lacksMetadata || c.UsesInfo && x.lacksFirmware
 	return !lacking

@@ -83,13 +83,13 @@ func (s *Service) Ready(ctx context.Context, a iam.Actor, org auth.OrgID) (bool,
 	return done, outage.Wrap(err)
 }
 
-// Count counts the devices that f selects, apart from its State, and that a may see.
+// Count counts the devices that f selects and that the actor may see. It ignores f.State.
 func (s *Service) Count(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter) (Counts, error) {
 	chosen, err := s.choose(ctx, a, org, Query{Filter: f, Page: iam.Page{Limit: 1}})
 	return chosen.counts, err
 }
 
-// Find returns a page of the devices that q selects and a may see.
+// Find returns a page of the devices that q selects and that the actor may see.
 func (s *Service) Find(ctx context.Context, a iam.Actor, org auth.OrgID, q Query) (Result, error) {
 	chosen, err := s.choose(ctx, a, org, q)
 	if err != nil {
@@ -155,7 +155,7 @@ func (s *Service) chooseWith(ctx context.Context, a iam.Actor, org auth.OrgID, q
 	return c.choose(p, alarms, refusals)
 }
 
-// newSelection checks the caller and the filter, and gathers what the summaries do not have.
+// newSelection checks the caller and the filter, and gathers the data that the summaries lack.
 func (s *Service) newSelection(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter, condition *summaryCondition) (*selection, error) {
 	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead, rbac.SomeDevices)
 	if err != nil {
@@ -192,7 +192,7 @@ func (s *Service) newSelection(ctx context.Context, a iam.Actor, org auth.OrgID,
 	return sel, err
 }
 
-// alarmsVisibleTo returns the devices whose alarms a may see.
+// alarmsVisibleTo returns the devices whose alarms the actor may see.
 func (s *Service) alarmsVisibleTo(ctx context.Context, a iam.Actor, org auth.OrgID) (devices.Matcher, error) {
 	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.AlertRead, rbac.SomeDevices)
 	if errs.CodeOf(err) == errs.Denied {

@@ -21,10 +21,10 @@ type index struct {
 	alarms   nameset.Set                                    // as Config.Alarms returns them
 	refusals map[records.DeviceName]int64
 
-	lacksMetadata, lacksFirmware bool // of some device, now or earlier, the summary has not all of it
+	lacksMetadata, lacksFirmware bool // some summary is, or once was, incomplete in that field
 }
 
-// A gateway is what the state of its devices depends on.
+// A gateway holds the data on which the state of its attached devices depends.
 type gateway struct {
 	connected bool
 	leftAt    int64
@@ -51,7 +51,7 @@ func (x *index) find(name records.DeviceName) (p position, found bool) {
 	return p, found
 }
 
-// touch makes queries look at a block again.
+// touch makes queries scan a block again.
 func (x *index) touch(b *block) {
 	x.version++
 	b.version = x.version
@@ -95,7 +95,7 @@ func (x *index) gateway(name unique.Handle[records.DeviceName]) *gateway {
 	return g
 }
 
-// replace puts in the existing devices, and removes those of names that are not among them.
+// replace stores the summaries in existing, and removes the other devices in names.
 func (x *index) replace(names []records.DeviceName, existing []summary) {
 	exists := make(map[records.DeviceName]bool, len(existing))
 	for _, d := range existing {
@@ -170,7 +170,7 @@ func countAlarms(alarms nameset.Set, name records.DeviceName) int {
 	return alarms.CountPrefix(name.String() + " ")
 }
 
-// setTrouble takes the present alarms and refusals, and marks the devices for which they differ from the last ones.
+// setTrouble stores the current alarms and refusals, and updates the summaries of the devices for which they have changed.
 func (x *index) setTrouble(alarms nameset.Set, refusals map[records.DeviceName]int64) {
 	var changed []records.DeviceName
 	for _, alarm := range alarms.Diff(x.alarms) {
@@ -193,7 +193,7 @@ func (x *index) setTrouble(alarms nameset.Set, refusals map[records.DeviceName]i
 	}
 }
 
-// link returns what the state of a device follows from.
+// link returns the connection data from which a device's state is derived.
 func (x *index) link(d *summary) link {
 	l := link{disabled: d.disabled, connected: d.connected, leftAt: d.leftAt, reportedAt: d.reportedAt}
 	if d.refused {

@@ -1,13 +1,13 @@
 // Package inventory searches, sorts and counts the devices of an organisation.
 //
-// No index that both databases have finds a part of a word, or sorts by a state that comes
-// from three places. So the package keeps a summary of each device in memory, about 130
+// The two databases have no common kind of index that finds a part of a word, or sorts by a state that is
+// derived from three sources. So the package keeps a summary of each device in memory, about 130
 // bytes and its metadata, in blocks. A search skips the blocks that cannot have its words, and a repeated query
-// skips those that have not changed. The summaries of an organisation are read on
-// first use, or at the start if it is large. After that, the registry and presence name the devices that change, and only
+// skips those that have not changed. The summaries of an organisation are read on first use, or at
+// the start if it is large. After that, the registry and presence report the devices that change, and only
 // those are read again: a query sees every change that was committed before it.
 //
-// The summaries only select devices. What a caller gets is read from the registry, with
+// The summaries only select devices. The results are read from the registry, with
 // the caller's rights.
 package inventory
 
@@ -37,13 +37,13 @@ const (
 
 const outage errs.Outage = "the list of devices is unavailable now; try again"
 
-// A Config is what a Service works with. All fields are required.
+// A Config holds the dependencies of a Service. All fields are required.
 type Config struct {
 	DB       store.DB
 	Devices  *devices.Service
 	Presence *presence.Service
 	Refusals *refusal.Log
-	// Alarms returns an organisation's open alarms, each as TYPE:ID, a space, and what tells it from the device's others.
+	// Alarms returns an organisation's open alarms, each as TYPE:ID, a space, and a key that is unique among the device's alarms.
 	Alarms func(context.Context, auth.OrgID) (nameset.Set, error)
 	// Latest calls visit with the latest value of a channel, for each TYPE:ID whose readings the caller may see.
 	Latest func(ctx context.Context, a iam.Actor, org auth.OrgID, channel string, visit func(device string, v Value)) error

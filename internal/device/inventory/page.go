@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
-// What devices can be sorted by. Those that are equal in it are sorted by name.
+// The sort orders of devices. Ties are broken by name.
 const (
 	ByName     = "name"
 	ByType     = "type"
@@ -157,7 +157,7 @@ func (p *page) survey(block int) blockResult {
 	}
 }
 
-// A choice is what a page has picked.
+// A choice holds the devices that were picked for a page.
 type choice struct {
 	names  []records.DeviceName
 	values map[records.DeviceName]*Value // of the channel that it is sorted by
@@ -201,8 +201,8 @@ func (p *page) placeCursor() {
 
 func (p *page) follows(k key) bool { return p.after == nil || p.compare(k, *p.after) > 0 }
 
-// first returns the n first keys after the cursor. It scans the blocks in the order of their first keys,
-// until the next begins after the nth key so far.
+// first returns the first n keys after the cursor. It scans the blocks in the order of their first keys,
+// and stops at a block that begins after the nth key found so far.
 func (p *page) first(v *view, n int) []key {
 	var starts []key
 	for i, b := range v.blocks {

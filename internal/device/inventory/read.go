@@ -25,7 +25,7 @@ type reader struct {
 
 func (s *Service) readerOf(org auth.OrgID) reader { return reader{s.DB, s.Presence, org} }
 
-// readAfter reads up to limit devices that follow one in the order of the table.
+// readAfter reads up to limit devices that follow the device after, in the order of the table.
 func (r reader) readAfter(ctx context.Context, after records.DeviceName, limit int) ([]summary, error) {
 	return r.read(ctx, `(d.type, d.id) > ($2, $3) ORDER BY d.type, d.id LIMIT $4`, r.org, after.Type, after.ID, limit)
 }

@@ -13,12 +13,12 @@ type selection struct {
 	Filter
 	caller    auth.Principal
 	terms     []string
-	within    devices.Matcher // the caller's reach, the group, and the condition unless it is the next field
+	within    devices.Matcher // the caller's reach, the group, and the condition unless the field condition applies it
 	condition *summaryCondition
 	alarmed   devices.Matcher // the devices whose alarms the caller may see
 }
 
-// matches applies all of the filter but its State.
+// matches applies the filter, except for its State.
 func (s *selection) matches(d *summary) bool {
 	switch {
 	case s.Type != "" && d.typ.Value() != s.Type,
@@ -48,7 +48,7 @@ type tally struct {
 	inAlarm int32
 }
 
-// scan counts the devices of one block that match apart from the state, and calls found for each that matches altogether.
+// scan counts the devices of one block that match if the state is ignored, and calls found for each that also matches the state.
 func (s *selection) scan(x *index, block int, found func(position)) tally {
 	var t tally
 	b := x.blocks[block]

@@ -41,7 +41,7 @@ var stateNames = [...]string{refused: Refused, offline: Offline, disabled: Disab
 // cutOffLead is how long before the end of a connection a refusal counts as its cause.
 const cutOffLead = 5 * time.Second
 
-// A link is what the state of a device follows from.
+// A link holds the connection data from which a device's state is derived.
 type link struct {
 	disabled   bool
 	connected  bool  // itself
@@ -77,7 +77,7 @@ func (l *link) lastSeen() int64 {
 	return max(l.leftAt, l.gatewayLeftAt)
 }
 
-// A Row is a device with how it is doing.
+// A Row is a device with its current status.
 type Row struct {
 	records.Device
 	State      string
@@ -88,7 +88,7 @@ type Row struct {
 	SortedBy   *Value         // in a list that is sorted by a channel: its latest reading, if any
 }
 
-// Rows completes devices that the caller has read from the registry. It does not need the summaries.
+// Rows adds the status to devices that the caller has read from the registry. It does not need the summaries.
 func (s *Service) Rows(ctx context.Context, a iam.Actor, org auth.OrgID, devices ...records.Device) ([]Row, error) {
 	alarmed, err := s.alarmsVisibleTo(ctx, a, org)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
-// A summary is what a device is searched, sorted and counted by.
+// A summary holds the fields by which a device is searched, sorted and counted.
 type summary struct {
 	text       string // its ID, followed by the folded text that searches look in, and its metadata
 	typ        unique.Handle[string]

@@ -21,8 +21,8 @@ const (
 	rankMissing
 )
 
-// values has the latest reading of one channel by a hash of the device's name, which takes a fraction
-// of the time and memory that the names would.
+// values holds the latest reading of one channel for each device. It is keyed by a hash of the device's name, which
+// needs a fraction of the time and memory that the names would.
 type values struct {
 	seed    maphash.Seed
 	all     []hashedNumber
@@ -48,7 +48,7 @@ func (v *values) add(device string, value Value) {
 	v.all = append(v.all, hashedNumber{hash, value.Number})
 }
 
-// indexAll makes fill know every number.
+// indexAll indexes every number for fill.
 func (v *values) indexAll() {
 	v.numbers = make(map[uint64]float64, len(v.all))
 	for _, n := range v.all {
@@ -56,7 +56,7 @@ func (v *values) indexAll() {
 	}
 }
 
-// indexBest makes fill know only the numbers up to a limit that about one in a hundred meets. A map of
+// indexBest indexes for fill only the numbers up to a limit that about one in a hundred meets. A map of
 // those stays in the processor's cache. It returns false if they are too few to fill a page.
 func (v *values) indexBest(descending bool, pageSize int) bool {
 	const share, samples = 100, 1000

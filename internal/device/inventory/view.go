@@ -13,8 +13,8 @@ import (
 // maxViews is how many different queries an organisation remembers, at about 130 kB for a million devices.
 const maxViews = 64
 
-// A view remembers what one filter and order found in each block. Pages that refresh themselves, and the next
-// page of a list, then look only at the blocks that have changed.
+// A view caches the result of one filter and order for each block. Pages that refresh themselves, and the next
+// page of a list, then scan only the blocks that have changed.
 type view struct {
 	key             viewKey
 	within, alarmed devices.Matcher // as they were last time
@@ -34,7 +34,7 @@ type blockResult struct {
 	first, last int16 // the matching devices that are first and last in the order; -1: none matches
 }
 
-// views has the one that was used last at its end.
+// views is ordered by use, with the most recently used view last.
 type views []*view
 
 // of returns the view for a page.

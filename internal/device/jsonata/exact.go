@@ -29,7 +29,7 @@ func isLong(v any) bool {
 	return long
 }
 
-// rational takes a number of either kind.
+// rational converts a float64 or a json.Number to a big.Rat.
 func (r *run) rational(v any) *big.Rat {
 	r.step(10)
 	if f, ok := v.(float64); ok {
@@ -103,7 +103,7 @@ func comparesExactly(a, b any) bool {
 	return (isLong(a) || isLong(b)) && typeOf(a) == typeOf(b)
 }
 
-// keepsLong is for a function that rounds to a whole number or to decimals, and so has nothing to do for a long integer.
+// keepsLong wraps a function that rounds to a whole number or to decimals, so that it leaves a long integer unchanged.
 func keepsLong(do native) native {
 	return func(r *run, a arguments) any {
 		if isLong(a[0]) && a.number(1, 0) >= 0 {
@@ -113,7 +113,7 @@ func keepsLong(do native) native {
 	}
 }
 
-// refusesLong is for a function that reads an integer digit by digit into a float64.
+// refusesLong wraps a function that reads an integer digit by digit into a float64, so that it fails for a long integer.
 func refusesLong(do native) native {
 	return func(r *run, a arguments) any {
 		v := do(r, a)

@@ -44,10 +44,10 @@ func CompileFormula(text string) (*Expression, error) {
 	return compile(text, &parser{exact: true, formula: true}, nil)
 }
 
-// Inputs returns what a formula reads.
+// Inputs returns the inputs that a formula reads.
 func (e *Expression) Inputs() []Input { return e.inputs }
 
-// EvalFormula returns what a formula yields, and takes what that costs from b.
+// EvalFormula returns the result of a formula, and charges the cost of the evaluation to b.
 func (e *Expression) EvalFormula(b *Budget, inputs Inputs) (_ any, err error) {
 	defer catch(&err)
 	r := &run{Budget: b, root: nothing, exact: true, inputs: inputs}
@@ -95,7 +95,7 @@ func (p *parser) refuseChain(left node, t token) {
 	}
 }
 
-// markDivisors marks the inputs from an index on, which are in a divisor. If that reads a variable, it marks the earlier ones too.
+// markDivisors marks the inputs from the index first on as part of a divisor. If the divisor reads a variable, it marks all earlier inputs too.
 func (p *parser) markDivisors(first int, readsVariable bool) {
 	if readsVariable {
 		first = 0
@@ -127,7 +127,7 @@ func (p *parser) allowNothing(n node) {
 
 var accesses = map[string]Access{"previous": Previous, "since": Since}
 
-// formulaCall reads the call of a function that only formulas have. It returns nil if the variable t begins none.
+// formulaCall reads the call of a function that only formulas have. It returns nil if the variable t does not begin such a call.
 func (p *parser) formulaCall(t token) node {
 	access, f := accesses[t.text], formulaFunction(t.text)
 	if !p.formula || access == Current && f == nil || !p.accept("(") {

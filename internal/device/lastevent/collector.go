@@ -18,7 +18,7 @@ import (
 const (
 	getOrder   worklink.Method[struct{}, order]  = "latest.order"
 	sendEvents worklink.Method[digest, struct{}] = "latest.events"
-	// flushEvents returns when a collector has sent the events that it holds. Every release whose layouts can grow has it.
+	// flushEvents returns when a collector has sent the events that it holds. Every release that can grow a layout has this method.
 	flushEvents worklink.Method[struct{}, struct{}] = "latest.flush"
 )
 
@@ -30,7 +30,7 @@ type order struct {
 	Topics    mapping.TableSpec
 }
 
-// A digest is what a collector on a leader sends to control.
+// A digest is a batch of events that a collector on a leader sends to control.
 type digest struct {
 	Events  []collected
 	Skipped int
@@ -67,8 +67,8 @@ func (f *feed) merge(_ context.Context, d digest) (struct{}, error) {
 	return struct{}{}, nil
 }
 
-// A collector is the worker that subscribes a feed to events. In control's process, that is the organisation's feed.
-// On a leader it has its own, and sends control the latest event of each name once a second, however many have arrived.
+// A collector is the worker that subscribes a feed to events. In control's process, it uses the organisation's feed.
+// On a leader it has its own feed, and sends control the latest event of each name once a second, however many have arrived.
 type collector struct {
 	feed       *feed
 	engine     engine.Engine // only on a leader

@@ -21,7 +21,7 @@ type waiting struct {
 	size   int                              // in bytes, about
 }
 
-// sizeOf returns how much room a device's events take. Most of what a device can send is names without a payload.
+// sizeOf returns the memory that a device's events use. Most of the data that a device can send is names without a payload.
 func sizeOf(d records.DeviceName, events []arrived) (size int) {
 	for _, e := range events {
 		size += overhead + len(d.Type) + len(d.ID) + len(e.name) + len(e.format) + len(e.payload)
@@ -42,7 +42,7 @@ func (w *waiting) set(d records.DeviceName, events []arrived) bool {
 	return true
 }
 
-// merge returns the MaxEvents latest of a device's events, the latest first. One in newer replaces that of its name in older.
+// merge returns the latest MaxEvents of a device's events, the latest first. An event in newer replaces the one of the same name in older.
 func merge(newer, older []arrived) []arrived {
 	all := append(make([]arrived, 0, len(newer)+len(older)), newer...)
 	for _, e := range older {
@@ -57,7 +57,7 @@ func merge(newer, older []arrived) []arrived {
 	return all[:min(len(all), MaxEvents)]
 }
 
-// keep copies an event, in place of the one of its name that waits.
+// keep stores a copy of an event. It replaces the waiting event of the same name.
 func (f *feed) keep(d records.DeviceName, e arrived) {
 	e.payload = append([]byte{}, e.payload...)
 	f.mu.Lock()
@@ -67,7 +67,7 @@ func (f *feed) keep(d records.DeviceName, e arrived) {
 	}
 }
 
-// take returns what waits to be written. The caller holds f.writing until it has called finish.
+// take returns the events that wait to be written. The caller holds f.writing until it has called finish.
 func (f *feed) take() (all map[records.DeviceName][]arrived, skipped int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -96,7 +96,7 @@ func (f *feed) discard() {
 	f.finish(nil)
 }
 
-// arrivedSince returns the events that are not from before a time, in Unix milliseconds.
+// arrivedSince returns the events that arrived at or after a time, in Unix milliseconds.
 func arrivedSince(events []arrived, since int64) []arrived {
 	return slices.DeleteFunc(slices.Clone(events), func(e arrived) bool { return e.at.UnixMilli() < since })
 }

@@ -11,5 +11,5 @@ const (
 	IsIdle = `NOT EXISTS (SELECT 1 FROM management_target b WHERE b.org = t.org AND b.type = t.type AND b.device = t.device AND b.status = 1)`
 )
 
-// NamedVersion is SQL for the firmware version that the device d of records.FromDevices has named as a managed one, or the empty text.
+// NamedVersion is SQL for the firmware version that the device d of records.FromDevices has declared as a managed device, or the empty text.
 const NamedVersion = `COALESCE((SELECT m.named_version FROM managed_device m WHERE m.org = d.org AND m.type = d.type AND m.device = d.id), '')`

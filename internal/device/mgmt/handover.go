@@ -12,7 +12,7 @@ import (
 // requestedSince is the condition that the request of a row of management_target was made at the time $5 or later.
 const requestedSince = `EXISTS (SELECT 1 FROM management_request m WHERE m.org = $1 AND m.id = management_target.request AND m.created_at >= $5)`
 
-// HandOver is a devices.HandoverHook. It deletes the device's location and its error codes, which say how it was with the former customer.
+// HandOver is a devices.HandoverHook. It deletes the device's location and its error codes, which date from the former customer.
 func HandOver(ctx context.Context, tx *store.Tx, org auth.OrgID, h records.Handover) (string, error) {
 	d := records.SplitName(h.Source)
 	var deleted int64

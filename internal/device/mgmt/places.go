@@ -15,7 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Places returns where the named devices are, as far as they have a location and a may see them.
+// Places returns the locations of those named devices that have one and that the actor may see.
 func (s *Service) Places(ctx context.Context, a iam.Actor, org auth.OrgID, names []records.DeviceName) (map[records.DeviceName]Place, error) {
 	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead, rbac.SomeDevices)
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 //
 // The protocol has no acknowledgement for these messages. So the marks stay until the device's next manage request,
 // after which the values are sent once more. If that request brings metadata that has been replaced, the device has
-// missed the update, and its report is left out. Any other report is the device's own news, and is stored.
+// missed the update, and its report is ignored. Any other report is a change by the device itself, and is stored.
 
 // attributes is a set of a device's attributes. The values are stored.
 type attributes int64
@@ -43,7 +43,7 @@ const (
 	maxReplaced = 16
 )
 
-// pendingUpdates is what a managed device may not have heard.
+// pendingUpdates describes the changes that a managed device may not have received.
 type pendingUpdates struct {
 	changed  attributes // since its last manage request
 	replaced string     // digests of its former metadata, the oldest first, separated by spaces
@@ -57,7 +57,7 @@ func (p pendingUpdates) isStale(metadata json.RawMessage) bool {
 // metadataDigest identifies a JSON object, however its keys are ordered and its values are spelt.
 func metadataDigest(metadata string) string {
 	var value any
-	_ = json.Unmarshal([]byte(metadata), &value) // what is no JSON counts as no metadata
+	_ = json.Unmarshal([]byte(metadata), &value) // invalid JSON counts as no metadata
 	canonical, _ := json.Marshal(value)          // decoded JSON always marshals
 	sum := sha256.Sum256(canonical)
 	return hex.EncodeToString(sum[:8])
@@ -80,7 +80,7 @@ func (s *Service) detailsChanged(ctx context.Context, tx *store.Tx, before, afte
 	return s.markChanged(ctx, tx, Name{after.Org, after.Type, after.ID}, changed, replaced)
 }
 
-// markChanged has attributes sent to a device, if it is managed. replaced is the digest of metadata that it had, or "".
+// markChanged schedules sending attributes to a device, if it is managed. replaced is the digest of its former metadata, or "".
 func (s *Service) markChanged(ctx context.Context, tx *store.Tx, d Name, changed attributes, replaced string) error {
 	m, err := s.readManaged(ctx, tx, d)
 	if errs.CodeOf(err) == errs.NotFound {
@@ -97,7 +97,7 @@ func (s *Service) markChanged(ctx context.Context, tx *store.Tx, d Name, changed
 	return s.scheduleUpdate(ctx, tx, d, pending, changed, s.now())
 }
 
-// scheduleUpdate stores pending, and has attributes sent at a time.
+// scheduleUpdate stores pending, and schedules sending the attributes at the given time.
 func (s *Service) scheduleUpdate(ctx context.Context, tx *store.Tx, d Name, pending pendingUpdates, send attributes, at time.Time) error {
 	const q = `UPDATE managed_device
 		SET changed = $4, replaced_metadata = $5, unsent = unsent | $6, update_at = $7, update_version = update_version + 1
@@ -110,7 +110,7 @@ func (s *Service) scheduleUpdate(ctx context.Context, tx *store.Tx, d Name, pend
 	return nil
 }
 
-// A dueUpdate is what one device is to be told.
+// A dueUpdate is an update that is due to be sent to one device.
 type dueUpdate struct {
 	device  Name
 	unsent  attributes
@@ -121,7 +121,7 @@ type dueUpdate struct {
 	err     error // why it could not be sent
 }
 
-// sendUpdates sends the updates that are due, and returns when to look again.
+// sendUpdates sends the updates that are due, and returns the time until the next check.
 func (s *Service) sendUpdates(ctx context.Context) (time.Duration, error) {
 	ctx = store.ForAll(ctx)
 	for {
@@ -132,7 +132,7 @@ func (s *Service) sendUpdates(ctx context.Context) (time.Duration, error) {
 		if err := s.publishUpdates(ctx, all); err != nil {
 			return 0, err
 		}
-		// Commit point: before, a crash has them sent again.
+		// Commit point: after a crash before this point, the updates are sent again.
 		if err := s.noteUpdatesSent(ctx, all); err != nil {
 			return 0, err
 		}
@@ -200,10 +200,10 @@ func readAttributes(ctx context.Context, tx *store.Tx, d Name, wanted attributes
 	return append(all, field{"location", sentLocation{l.Place, sentTime(l.Measured), sentTime(l.Updated)}}), nil
 }
 
-// sentTime is a time as precisely as the SDKs read it.
+// sentTime truncates a time to the precision that the SDKs read.
 func sentTime(t time.Time) time.Time { return t.UTC().Truncate(time.Millisecond) }
 
-// publishUpdates sends updates, and notes in all which could not be sent.
+// publishUpdates sends the updates, and sets the error of each that could not be sent.
 func (s *Service) publishUpdates(ctx context.Context, all []dueUpdate) error {
 	type result struct {
 		i   int
@@ -231,7 +231,7 @@ func (s *Service) publishUpdates(ctx context.Context, all []dueUpdate) error {
 	return nil
 }
 
-// publishUpdate sends one update. The Python SDK takes in metadata only from a message without a reqId, and the C SDK crashes on one.
+// publishUpdate sends one update. The Python SDK accepts metadata only from a message without a reqId, and the C SDK crashes on one.
 func (s *Service) publishUpdate(ctx context.Context, x dueUpdate, done func(error)) error {
 	o := order{D: fields{x.fields}}
 	if x.needsID {

@@ -39,7 +39,7 @@ const (
 )
 
 // lastSeenColumns are two times: when a device d was last connected itself, and when it last reported through
-// another client or, if it never did, its gateway was connected. The later one is what the list of devices shows.
+// another client or, if it never did, when its gateway was connected. The list of devices shows the later one.
 var lastSeenColumns = fmt.Sprintf(`COALESCE((%[1]s c.uid = d.uid
 		AND c.client = CASE d.class WHEN 'Gateway' THEN 'g:' ELSE 'd:' END || d.org || ':' || d.type || ':' || d.id), 0),
 	COALESCE((SELECT r.reported_at FROM last_report r WHERE r.org = d.org AND r.type = d.type AND r.device = d.id),

@@ -24,7 +24,7 @@ const (
 	packedBase = 36
 )
 
-// packLog returns the stored form of the latest lines: as many as have maxLog characters in the plain form.
+// packLog returns the stored form of the latest lines. It keeps as many as fit into maxLog characters in the plain form.
 func packLog(lines []Line) string {
 	var packed []byte
 	var texts []string

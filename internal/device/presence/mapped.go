@@ -15,8 +15,8 @@ import (
 // mapping which device a topic belongs to. Either may be first, so a link joins the two.
 //
 // Such a device is online while a connection that has published for it is open, unless its
-// last word was that it is offline. If its type has a limit of silence, that takes the
-// place of the connection.
+// last message said that it is offline. If its type has a limit of silence, that limit decides
+// instead of the connection.
 
 // maxLinks is how many topics of a device are followed. A new one replaces the oldest.
 const maxLinks = 32
@@ -49,10 +49,10 @@ type link struct {
 	devices    []*mappedDevice // that messages on it were about; usually one
 }
 
-// A Sighting is a message about a mapped device.
+// A Sighting describes an observed message about a mapped device.
 type Sighting struct {
 	Device  auth.Principal
-	Created time.Time // tells the device from an earlier one with its name
+	Created time.Time // distinguishes the device from an earlier one with its name
 	From    auth.Principal
 	Topic   string
 	At      time.Time
@@ -71,13 +71,13 @@ type Flag interface{ Store(bool) }
 
 type mappedDevice struct {
 	who          auth.Principal
-	first        time.Time // when it was first sighted
+	first        time.Time // when it was first seen
 	links        []*link
 	heard        time.Time
 	offlineAfter time.Duration
 	saidOffline  bool
 	online       bool // as it was noted last
-	steady       Flag // of the last sighting; may be nil
+	steady       Flag // of the last message; may be nil
 }
 
 // mappedDevices follows the presence of all mapped devices.
@@ -191,7 +191,7 @@ func (s *Service) Sighted(all []Sighting) {
 
 func (m *mappedDevices) sighted(x *Sighting, now time.Time) {
 	if x.From == x.Device && x.OfflineAfter == 0 {
-		return // its own connection says it all
+		return // its own connection already determines its presence
 	}
 	d := m.devices[x.Device]
 	isNew := d == nil || x.Created.After(d.first)

@@ -65,8 +65,8 @@ func (s *Service) Reported(org auth.OrgID, device string, at time.Time) {
 	}
 }
 
-// UnstoredReport returns the time of the last report of the device that was created at a time, both in Unix microseconds.
-// It returns 0 if the database has that, or there was none. Call it after reading the database.
+// UnstoredReport returns the time of a device's last report. created is the device's creation time. Both are in Unix microseconds.
+// It returns 0 if the database has that report, or there was none. Call it after reading the database.
 func (s *Service) UnstoredReport(org auth.OrgID, name records.DeviceName, created int64) int64 {
 	s.reports.mu.Lock()
 	defer s.reports.mu.Unlock()
@@ -81,7 +81,7 @@ func (s *Service) UnstoredReport(org auth.OrgID, name records.DeviceName, create
 	return 0
 }
 
-// announceReports tells the watchers of up to atOnce devices of each organisation that have reported.
+// announceReports notifies the watchers about devices that have reported, up to atOnce for each organisation.
 func (s *Service) announceReports() {
 	for org, devices := range s.reports.takeUnannounced() {
 		for _, device := range devices {
@@ -125,7 +125,7 @@ func (r *reportQueues) oldest(limit int) map[auth.OrgID][]report {
 	return batches
 }
 
-// stored removes a batch of oldest. It reports whether the organisation's devices should be counted.
+// stored removes a batch that oldest has returned. It reports whether the organisation's devices should be counted.
 func (r *reportQueues) stored(org auth.OrgID, batch []report) (count bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Resources declares the life cycle of what this package keeps.
+// Resources declares the life cycle of the data that this package stores.
 var Resources = []resource.Resource{{
 	Name:   "connection state",
 	Routes: "org/devices/*/*/connection watson/clientconnectionstates watson/logs/connection watson/usage",

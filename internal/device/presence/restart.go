@@ -19,8 +19,8 @@ type sleeper struct {
 	offlineAfter time.Duration
 }
 
-// nobody says that nobody is connected, as is the case when the server starts, except for those who
-// were noted early. Devices that need no connection to be online stay so, and their silence counts from now.
+// nobody marks all clients as disconnected when the server starts, except for those that were already
+// noted since the start. Devices that need no connection to be online stay online, and their silence counts from now.
 func (s *Service) nobody(ctx context.Context) error {
 	s.mu.Lock()
 	noted := maps.Clone(s.early)
@@ -46,7 +46,7 @@ func (s *Service) nobody(ctx context.Context) error {
 	return nil
 }
 
-// disconnectOrg is nobody for one organisation. It returns the devices that stay online.
+// disconnectOrg marks the clients of one organisation as disconnected, except for those in noted. It returns the devices that stay online.
 func (s *Service) disconnectOrg(ctx context.Context, org auth.OrgID, noted map[key]bool) ([]sleeper, error) {
 	types, err := store.Read(ctx, s.DB, func(tx *store.Tx) (records.TypeMappings, error) {
 		all, err := records.ReadMappings(ctx, tx, org)

@@ -30,7 +30,7 @@ func reusedIDs(ctx context.Context, tx *store.Tx, batch []key, pending map[key]*
 	return all, nil
 }
 
-// writeSince is write without the connections of a deleted device, which had the id until reused.
+// writeSince is like write, but leaves out the connections of a deleted device that had the same id until the time reused.
 func writeSince(ctx context.Context, tx *store.Tx, k key, n *news, reused int64) error {
 	if reused <= n.noted {
 		return write(ctx, tx, k, n)

@@ -15,7 +15,7 @@ import (
 // This file writes a client's row. A column that a statement sets is written to its indexes too, even if its
 // value stays. So the row of a client that has come and gone is changed without the indexed columns.
 
-// A storedRow is what a write needs to know of a client's row.
+// A storedRow holds the columns of a client's row that a write needs.
 type storedRow struct {
 	uid                     string // of the device that has the name now; empty for an application
 	found                   bool   // there is a row, and it is not about a deleted device of that name
@@ -47,7 +47,7 @@ func readRow(ctx context.Context, tx *store.Tx, k key, who auth.Principal) (r st
 	return r, err
 }
 
-// write writes what is new about one client. Who was deleted meanwhile is nowhere.
+// write stores the changes of one client. If the client was deleted meanwhile, it only ends the connection.
 func write(ctx context.Context, tx *store.Tx, k key, n *news) error {
 	old, err := readRow(ctx, tx, k, n.Who)
 	if errors.Is(err, sql.ErrNoRows) {
@@ -70,7 +70,7 @@ func write(ctx context.Context, tx *store.Tx, k key, n *news) error {
 	return errs.While("write state of client", err)
 }
 
-// replaceRow writes a whole row, unless it is of one application too many. args are those of setRow.
+// replaceRow writes a whole row, unless it would exceed the limit of applications. args are those of setRow.
 func replaceRow(ctx context.Context, tx *store.Tx, k key, n *news, old storedRow, args []any) error {
 	var typ, id string
 	switch {
@@ -90,7 +90,7 @@ func replaceRow(ctx context.Context, tx *store.Tx, k key, n *news, old storedRow
 	return store.Exec(ctx, tx, insert, append(args, n.Connected, int64(n.Who.Kind), typ, id, old.uid)...)
 }
 
-// writeGone ends the connection of a deleted device, which would else be counted for as long as the server runs.
+// writeGone ends the connection of a deleted device, which would otherwise be counted for as long as the server runs.
 func writeGone(ctx context.Context, tx *store.Tx, k key, n *news) error {
 	const gone = `UPDATE client_state SET connected = FALSE, disconnected_at = $3 WHERE org = $1 AND client = $2 AND connected`
 	_, err := tx.ExecContext(ctx, gone, k.org, k.client, max(n.connected, n.disconnected))

@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A configuration is all that is active of an organisation. It is not changed once it is made.
+// A configuration holds all active definitions of an organisation. It is immutable.
 type configuration struct {
 	version version
 	topics  *mapping.Table
@@ -47,7 +47,7 @@ func (s *Service) readSources(ctx context.Context, org auth.OrgID) (map[string]s
 	})
 }
 
-// compile leaves out a type that cannot be compiled, as it could when it was activated. The others go on.
+// compile compiles the active types. It skips a type that no longer compiles, so that the others keep working.
 func (s *Service) compile(org auth.OrgID, sources map[string]source) map[string]*model {
 	models := make(map[string]*model, len(sources))
 	for typ, from := range sources {
@@ -67,7 +67,7 @@ func (s *Service) compile(org auth.OrgID, sources map[string]source) map[string]
 	return models
 }
 
-// configurationOf returns known, which may be nil, unless that is out of date.
+// configurationOf returns the organisation's configuration. It reuses known, which may be nil, if that is up to date.
 func (s *Service) configurationOf(ctx context.Context, org auth.OrgID, v version, known *configuration) (*configuration, error) {
 	topics, err := s.topics(ctx, org)
 	if err != nil {

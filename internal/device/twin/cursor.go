@@ -53,8 +53,8 @@ func (c *cursor) find(ctx context.Context, from store.Viewer) (err error) {
 	return err
 }
 
-// openCursor completes c, and creates its row if that is missing. With restart, it is for a new session, which
-// counts from the beginning. That gets another name too, unless the name ties it to those of other partitions.
+// openCursor completes c, and creates its row if that is missing. With restart, the cursor is for a new session, and
+// starts at position 0. The session also gets a new name, unless it shares its name with the sessions of other partitions.
 func (s *Service) openCursor(ctx context.Context, c cursor, restart bool) (cursor, error) {
 	ctx = store.ForOrg(ctx, string(c.Org))
 	if !restart {
@@ -84,7 +84,7 @@ func (s *Service) openCursor(ctx context.Context, c cursor, restart bool) (curso
 	return c, errs.While("name session", err)
 }
 
-// Rewind sets back the positions that are beyond the ends of their queues, where new events would pass for counted ones. Call it before Run.
+// Rewind resets the positions that are beyond the ends of their queues, or new events would be mistaken for counted ones. Call it before Run.
 func (s *Service) Rewind(ctx context.Context, org auth.OrgID, ends map[engine.SessionID]engine.Offset) error {
 	ctx = store.ForOrg(ctx, string(org))
 	c := cursor{Org: org}

@@ -14,7 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// The kinds of definitions that are no Items.
+// The kinds of definitions that are not Items.
 const (
 	kindType  = "type"
 	kindThing = "thing"
@@ -108,7 +108,7 @@ func readTypeBodies(ctx context.Context, tx *store.Tx, org auth.OrgID) ([]typeBo
 	}, q, org)
 }
 
-// Define creates what Definitions has returned on another server, with the same id. A type that was
+// Define creates a definition that Definitions has returned on another server, with the same id. A type that was
 // active there is activated as its draft says.
 func (s *Service) Define(ctx context.Context, a iam.Actor, org auth.OrgID, d Definition) error {
 	switch {

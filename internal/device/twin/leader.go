@@ -14,7 +14,7 @@ import (
 )
 
 // This file runs a feed on the leader of a partition. It reads the events, computes the states and
-// publishes the notices there. Control gets one read and one write for each device of a lot.
+// publishes the notices there. Control gets one read and one write for each device of a lot (a batch of events).
 
 const (
 	leaderPause  = 200 * time.Millisecond // after a lot that was not full
@@ -38,7 +38,7 @@ type lotQuery struct {
 	Since   int64
 }
 
-// lotRows are what control's database has for a lot.
+// lotRows are the rows of control's database that a lot needs.
 type lotRows struct {
 	Position engine.Offset
 	Devices  []deviceRow
@@ -56,7 +56,7 @@ type leaderFeed struct {
 	feed
 	steps  context.Context // outlasts the work by up to finishTime
 	cancel context.CancelFunc
-	mu     sync.Mutex // keeps useSources apart from Finish
+	mu     sync.Mutex // keeps useSources and Finish from running concurrently
 }
 
 // Handle implements worklink.Worker.
@@ -82,7 +82,7 @@ func (f *leaderFeed) Finish(ctx context.Context, _ bool) {
 		return
 	}
 	f.consumer.Stop()
-	// Events with QoS 0 are only here. A lost session fails Consume only after it has handled those.
+	// Events with QoS 0 exist only in this buffer. If the session is lost, Consume fails only after it has handled them.
 	for before := math.MaxInt; f.models != nil; {
 		left, _ := f.consumer.Buffered()
 		if left == 0 || left >= before {

@@ -17,7 +17,7 @@ const (
 	maxOrgMemory  = 256 << 20
 )
 
-// useLess is the remedy for both.
+// useLess is the advice in the errors about both limits.
 const useLess = "use fewer schemas, mappings and rules, and + or * for {n,m} in regular expressions"
 
 var errTypeMemory = errs.E(errs.Invalid, "a type may take %d MiB of memory once compiled; %s", maxTypeMemory>>20, useLess)
@@ -40,7 +40,7 @@ func (s *Service) noteFootprints(org auth.OrgID, models map[string]*model) {
 	s.footprints[org] = all
 }
 
-// activeMemory returns the estimated bytes of the active types, apart from some.
+// activeMemory returns the estimated bytes of the active types that are not in except.
 func (s *Service) activeMemory(ctx context.Context, tx *store.Tx, org auth.OrgID, except []string) (int, error) {
 	activated, err := activeTypes(ctx, tx, org)
 	if err != nil {

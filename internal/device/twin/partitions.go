@@ -15,7 +15,7 @@ import (
 // orgFeeds are the workers of one organisation. Except for turn, they belong to Run.
 type orgFeeds struct {
 	org  auth.OrgID
-	turn chan struct{} // has room for one: who has it works on states
+	turn chan struct{} // has room for one token, whose holder may work on states
 
 	config    *configuration
 	layout    engine.Layout
@@ -30,7 +30,7 @@ func (o *orgFeeds) stop(ctx context.Context) {
 	o.slots = nil
 }
 
-// followOrg gives each partition a worker with the present configuration. One that fails holds up no other.
+// followOrg gives each partition a worker with the present configuration. A worker that fails does not delay the others.
 func (s *Service) followOrg(ctx context.Context, o *orgFeeds, v version) error {
 	if restored := s.Restored(o.org); !restored.Equal(o.restored) {
 		o.stop(ctx)

@@ -93,7 +93,7 @@ func (o Object) edited(edit func(*Field)) Object {
 }
 
 // Merge applies a patch as RFC 7396 does: objects are merged, null deletes, and all other values
-// replace. Unlike there, an object that loses its last key is deleted too, and a patch that only
+// replace. Unlike in the RFC, an object that loses its last key is deleted too, and a patch that only
 // deletes never creates an object.
 func Merge(base, patch Object) Object {
 	out := Object{}
@@ -120,7 +120,7 @@ func Merge(base, patch Object) Object {
 	return out
 }
 
-// Diff returns the values of want that have lacks, or has differently.
+// Diff returns the values in want that are missing or different in have.
 func Diff(want, have Object) Object {
 	out := Object{}
 	for key, f := range want {
@@ -137,7 +137,7 @@ func Diff(want, have Object) Object {
 	return out
 }
 
-// Changes returns the patch from one object to another. Unlike Diff, it tells 30 from 30.0.
+// Changes returns the patch from one object to another. Unlike Diff, it distinguishes 30 from 30.0.
 func Changes(before, after Object) Object {
 	out := Object{}
 	for key := range before {

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Equal reports whether a device that reports the JSON value have has the value want. An empty text stands for no value.
+// Equal reports whether the reported JSON value have matches the desired value want. An empty text stands for no value.
 func Equal(want, have string) bool {
 	if want == have || want == "" || have == "" {
 		return want == have

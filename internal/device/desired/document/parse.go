@@ -25,7 +25,7 @@ const (
 	maxExponent = 300 // within the range of every parser's floating-point numbers
 )
 
-// ErrTooLarge is within the errors about the size of an object.
+// ErrTooLarge is wrapped by the errors about the size of an object.
 var ErrTooLarge = errors.New("too large")
 
 func tooLarge(what string, has, most int) error {

@@ -25,7 +25,7 @@ func (p Path) String() string {
 
 func (p Path) quoted() string { return safetext.Quote(safetext.Ellipsis(p.String(), 200)) }
 
-// ParsePath reads what Path.String writes.
+// ParsePath is the inverse of Path.String.
 func ParsePath(text string) (Path, error) {
 	var path Path
 	var key []byte
