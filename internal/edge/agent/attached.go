@@ -12,7 +12,7 @@ import (
 // askAgain is how long after a refusal a gateway tries again to publish for a device.
 const askAgain = 10 * time.Second
 
-// spoolSource returns the source of a record. That of a reading for an attached device
+// spoolSource returns the source of a record. For a reading of an attached device, the source
 // starts with the device's name, as in "meter:m-17/hall".
 func spoolSource(device, source string) string {
 	if device == "" {
@@ -44,8 +44,8 @@ func attachedEvent(device, source string, payload []byte) (string, []byte, error
 }
 
 // refusedDevices are the devices for which the server does not let this gateway publish.
-// Their readings become the gateway's own meanwhile, so that they are not lost and hold
-// up no others. The zero value is ready for use.
+// Meanwhile their readings are published as the gateway's own, so that they are not lost and do not
+// delay other readings. The zero value is ready for use.
 type refusedDevices struct {
 	mu  sync.Mutex // guards all
 	all map[string]refusedPeriod

@@ -11,7 +11,7 @@ const minStep = time.Second
 // A Clock reads the computer's clocks.
 type Clock func() Instant
 
-// An Instant is what the computer's clocks say at one moment.
+// An Instant holds the values of the computer's clocks at one moment.
 type Instant struct {
 	Wall   time.Time     // the time of day, which may be wrong, and may be set
 	Uptime time.Duration // monotonic
@@ -33,8 +33,8 @@ func stepBetween(from, to time.Time) time.Duration {
 	return step.Round(time.Millisecond)
 }
 
-// processClock is the Clock of a system that tells nothing about its boot. Its uptime may stand still
-// while the computer sleeps, so it vouches for the wall clock, and only an impossible time is corrected.
+// processClock is the Clock for a system that reports nothing about its boot. Its uptime may stand still
+// while the computer sleeps, so it treats the wall clock as synchronised, and only an impossible time is corrected.
 func processClock() Clock {
 	boot, started := rand.Text(), time.Now()
 	return func() Instant {

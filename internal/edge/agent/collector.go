@@ -25,14 +25,14 @@ const (
 	// A batch is full at so many readings or bytes: a larger one would save little more.
 	fullBatch      = 100
 	fullBatchBytes = 64 << 10
-	// stampedWithin is how long a driver may take to hand over a value that it has given a time.
+	// stampedWithin is how long a driver may take between timestamping a value and handing it over.
 	stampedWithin = time.Minute
 )
 
 // A collector writes readings to the spool in batches, each of which costs one sync. A batch is
-// written when it is full, or a batch's time after the last reading of the one before. So a
-// reading that follows a quiet period does not wait. Neither does one that a local broker must
-// be told of: see commits.
+// written when it is full, or one batch interval after the last reading of the previous batch. So a
+// reading that follows a quiet period does not wait. Neither does a reading that must be acknowledged
+// to a local broker: see commits.
 type collector struct {
 	timeline *timeline
 	batch    func() time.Duration
@@ -62,7 +62,7 @@ func (c *collector) keep(e plant.Event) {
 	c.add(taken, c.encode(e))
 }
 
-// correctTimes makes the times of an event those of the clock as it is now, and returns that moment.
+// correctTimes adjusts the times of an event to the current setting of the clock, and returns the current instant.
 func (c *collector) correctTimes(e plant.Event) Instant {
 	now, step := c.readClock()
 	if step != 0 && !e.OwnClock {
@@ -78,7 +78,7 @@ func (c *collector) correctTimes(e plant.Event) Instant {
 	return now
 }
 
-// readClock also returns by how much the clock has just been set, or 0.
+// readClock returns the current instant, and by how much the clock has just been set, or 0.
 func (c *collector) readClock() (Instant, time.Duration) {
 	c.changed.L.Lock()
 	defer c.changed.L.Unlock()
@@ -92,7 +92,7 @@ func (c *collector) readClock() (Instant, time.Duration) {
 	return now, c.step
 }
 
-// encode returns the readings of an event. Many fields become several.
+// encode returns the readings of an event. An event with many fields is split into several readings.
 func (c *collector) encode(e plant.Event) (readings []reading) {
 	payload, err := encodeEvent(e.Source, e.Fields)
 	if err != nil {
@@ -116,7 +116,7 @@ func (c *collector) encode(e plant.Event) (readings []reading) {
 	return readings
 }
 
-// add waits until there is room for readings, whose times are by the clock as it was at taken.
+// add queues readings once there is room. Their times follow the clock as it was set at the instant taken.
 func (c *collector) add(taken Instant, readings []reading) {
 	timed := make([]timedReading, len(readings))
 	for i, r := range readings {
@@ -142,8 +142,8 @@ func (c *collector) addLocked(readings []timedReading) {
 	c.changed.Broadcast()
 }
 
-// await waits for something to write. It reports false once the collector is closed and empty,
-// and otherwise also whether a source waits for the write.
+// await waits for something to write. more is false once the collector is closed and empty.
+// awaited reports whether a source waits for the write.
 func (c *collector) await() (more, awaited bool) {
 	c.changed.L.Lock()
 	defer c.changed.L.Unlock()
@@ -153,7 +153,7 @@ func (c *collector) await() (more, awaited bool) {
 	return len(c.waiting) > 0 || c.awaitedLocked() || len(c.marks) > 0, c.awaitedLocked()
 }
 
-// due returns when a batch is to be written, if the one before had its last reading at previous.
+// due returns when a batch is to be written. previous is the time of the last reading of the previous batch.
 func (c *collector) due(previous time.Time) time.Time {
 	return previous.Add(min(c.batch(), maxBuffered))
 }
@@ -183,7 +183,7 @@ func (c *collector) wake() {
 	c.changed.Broadcast()
 }
 
-// close makes run return once it has written what waits. Nothing may be kept afterwards.
+// close makes run return once it has written the waiting readings. Do not call keep afterwards.
 func (c *collector) close() {
 	c.changed.L.Lock()
 	defer c.changed.L.Unlock()

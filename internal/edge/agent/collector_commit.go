@@ -72,7 +72,7 @@ func (c *collector) commit(ctx context.Context, events []plant.Event, marks []lo
 // awaitedLocked reports whether a source waits for the next write.
 func (c *collector) awaitedLocked() bool { return c.requested > c.fulfilled }
 
-// hurries reports whether sources have lately ended batches early, so that the uplink must gather its own.
+// hurries reports whether sources have recently ended batches early, so that the uplink must do its own batching.
 func (c *collector) hurries() bool {
 	c.changed.L.Lock()
 	defer c.changed.L.Unlock()

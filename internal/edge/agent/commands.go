@@ -36,7 +36,7 @@ type commands struct {
 // An offer is a stream on which the server has a command.
 type offer struct {
 	stream net.Conn
-	linked func() bool   // whether its link still stands
+	linked func() bool   // whether its link is still open
 	taken  chan struct{} // closed when the stream is no longer needed
 }
 
@@ -143,7 +143,7 @@ func (c *commands) execute(ctx context.Context, j *job) link.WriteResult {
 	return describeResult(output, c.write(ctx, plant.Write{Output: output, Raw: raw, Permit: permit, Settle: list.Settle}))
 }
 
-// check returns why a command that was checked against a list may no longer be written.
+// check returns an error if a command that was checked against a list may no longer be written.
 func (c *commands) check(j *job, list *plan.Writable) error {
 	current, err := c.writable.load() // first, because a disk can be slow
 	switch {

@@ -15,8 +15,8 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/deflate"
 )
 
-// dial connects with mutual TLS, as who the certificate says we are, to the session that
-// has no end. If the server refuses the certificate, it tries a new enrolment token.
+// dial connects with mutual TLS, as the identity in the certificate, to the session that
+// never expires. If the server refuses the certificate, it tries a new enrolment token.
 func (d *device) dial(ctx context.Context) (*client.Client, error) {
 	c, err := d.connect(ctx, false)
 	expired := errors.Is(err, errExpired) && d.unrenewable.Load() == d.current.Load()
@@ -82,7 +82,7 @@ func (d *device) connectTo(ctx context.Context, address string, clean bool) (*cl
 	})
 }
 
-// errExpired spares a connection that the server would refuse, and count against the plant's address.
+// errExpired avoids a connection that the server would refuse, and would count as a failure of the plant's address.
 var errExpired = errors.New("the device's certificate has expired, and is not renewed yet")
 
 func (d *device) expired(cert *tls.Certificate) bool { return d.clock.now().After(cert.Leaf.NotAfter) }
@@ -93,7 +93,7 @@ func (d *device) webClient(cert *tls.Certificate) *http.Client {
 	return s.client(cert)
 }
 
-// certificateRefused reports whether the server answered, and does not accept who we are.
+// certificateRefused reports whether the server answered, and refused the device's certificate.
 func certificateRefused(err error) bool {
 	if refusal := new(client.Refusal); errors.As(err, &refusal) {
 		code := errs.CodeOf(refusal)

@@ -147,7 +147,7 @@ func (s *station) answer(ctx context.Context, q link.Request) (a link.Answer, er
 	return a, err
 }
 
-// watch returns the agent's state and its replies to commands, once their tag differs from unless.
+// watch returns the agent's state and its replies to commands, once their tag differs from the argument unless.
 func (s *station) watch(ctx context.Context, unless string) (a link.Answer, err error) {
 	for look := time.Tick(2 * lookEvery); ; {
 		a.Report.State, a.Replies = s.state(), s.commands.journal.replies()

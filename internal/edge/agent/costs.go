@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	costEvery     = 10 * time.Second // between two looks at the totals
+	costEvery     = 10 * time.Second // between two samples of the totals
 	minCostPeriod = 30 * time.Second
 	maxCostPeriod = 24 * time.Hour
 )
@@ -55,7 +55,7 @@ type costTotals struct {
 	version          string // of the configuration
 }
 
-// A costMeter estimates what the agent uses in a day. It measures the last 12 to 24 hours, but
+// A costMeter estimates the bytes that the agent uses in a day. It measures the last 12 to 24 hours, but
 // nothing from before the current configuration, and not the handshakes of the first seconds.
 type costMeter struct {
 	read func() costTotals
@@ -79,7 +79,7 @@ func (m *costMeter) run(ctx context.Context) {
 	})
 }
 
-// estimate fills in the estimates of u, once it has measured at least one batch. room is what the spool still takes.
+// estimate fills in the estimates of u, once it has measured at least one batch. room is the free space in the spool.
 func (m *costMeter) estimate(u *link.EdgeUplink, batch time.Duration, room int64) {
 	now := m.read()
 	m.mu.Lock()

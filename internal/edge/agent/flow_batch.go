@@ -12,8 +12,8 @@ import (
 // cost one write of the position, and one packet.
 const answersWithin = time.Second
 
-// hold returns how much longer spooled readings are to wait for their batch. Batches of up to
-// maxBuffered are the collector's alone, unless it is hurried. A backlog never waits.
+// hold returns how much longer spooled readings must wait for their batch. The collector alone handles batches of up to
+// maxBuffered, unless sources make it end them early. A backlog never waits.
 func (f *flow) hold() time.Duration {
 	batch := f.batch()
 	switch {
@@ -40,7 +40,7 @@ func (f *flow) sendBatch(ctx context.Context) error {
 	return err
 }
 
-// nextAnswer returns an answer that has come. While a reading has had none, it waits until deadline.
+// nextAnswer returns an answer that has arrived. If a reading is still unanswered, it waits until deadline.
 func (f *flow) nextAnswer(deadline time.Time) (a client.Ack, ok bool) {
 	select {
 	case a = <-f.acks:

@@ -17,11 +17,11 @@ import (
 
 const (
 	gapsFile = "gaps.json"
-	// gapsSize holds all gaps. The file always has that size, so that it can be overwritten on a full disk.
+	// gapsSize has room for all gaps. The file always has that size, so that it can be overwritten on a full disk.
 	gapsSize = 8192
 )
 
-// gaps remembers the last times from which readings are lost, for the agent's report.
+// gaps remembers the most recent periods whose readings are lost, for the agent's report.
 type gaps struct {
 	disk disk
 
@@ -58,7 +58,7 @@ func (g *gaps) save() {
 	}
 }
 
-// add notes a gap, or extends the last one of its reason if they are close.
+// add notes a gap, or extends the last gap with the same reason if the two are close.
 func (g *gaps) add(x link.EdgeGap) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -135,7 +135,7 @@ func timeOf(payload []byte) time.Time {
 	return t
 }
 
-// room returns about how many more bytes the spool takes before it drops readings that the server does not have.
+// room returns about how many more bytes fit into the spool before it drops readings that the server does not have.
 func (s *spool) room() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()

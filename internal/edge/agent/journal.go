@@ -15,8 +15,8 @@ import (
 const (
 	journalFile   = "commands.json"
 	journalFormat = 1
-	// maxJournal is how many commands the journal holds. The server sends again only the last one
-	// that it has sent, so one would be enough.
+	// maxJournal is how many commands the journal holds. The server repeats only its most recent
+	// command, so one entry would be enough.
 	maxJournal      = 100
 	maxJournalBytes = 2 << 20
 )
@@ -94,7 +94,7 @@ func (j *journal) makeRoom() bool {
 	return i >= 0
 }
 
-// begin adds a command with the reply that holds if the agent crashes. After an error the entry
+// begin adds a command with the reply that applies if the agent crashes. After an error the entry
 // is only in memory, and the command must not be carried out. Call finish in either case.
 func (j *journal) begin(id string, afterCrash json.RawMessage) error {
 	j.mu.Lock()
@@ -103,7 +103,7 @@ func (j *journal) begin(id string, afterCrash json.RawMessage) error {
 	return j.save()
 }
 
-// finish sets a command's reply. The server is offered it also if it cannot be saved.
+// finish sets a command's reply. The reply is offered to the server even if it cannot be saved.
 func (j *journal) finish(id string, reply json.RawMessage) error {
 	j.mu.Lock()
 	j.entries[j.indexLocked(id)] = entry{ID: id, Reply: reply}
@@ -121,7 +121,7 @@ func (j *journal) save() error {
 	return writeAtomic(j.disk, journalFile, b)
 }
 
-// replies returns the oldest of those that the server does not have.
+// replies returns the oldest replies that the server has not stored.
 func (j *journal) replies() (all []link.Reply) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

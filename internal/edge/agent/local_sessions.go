@@ -9,7 +9,7 @@ const (
 	maxSessionsFile = 16 << 20
 )
 
-// openSessions opens what the folder remembers about the sessions at local brokers. It gives the
+// openSessions loads the stored state of the sessions at local brokers. It gives the
 // collector the log of their marks.
 func (s *station) openSessions() localmqtt.Config {
 	d := s.device

@@ -79,7 +79,7 @@ func (u *uplink) rewind(ctx context.Context, c *client.Client) (rewound bool, er
 	case n != 2:
 		return false, nil
 	case len(v.Marks) == 0:
-		// A session that a new spool finds is that of a replaced computer. It may hold packet ids.
+		// If the spool is new, an existing session belongs to a replaced computer. It may hold packet ids.
 		inherited := server.SessionPresent && u.position.Completed == 0 && len(u.position.Received) == 0
 		if inherited {
 			c.Abort()

@@ -33,8 +33,8 @@ type spoolKeys struct {
 	wait func() bool
 }
 
-// loadSpoolKeys returns the key that the operator gave, and the one in the agent's folder. It makes
-// the latter if there is neither.
+// loadSpoolKeys returns the key that the operator gave, and the one in the agent's folder. If
+// neither exists, it creates a key in the folder.
 func loadSpoolKeys(home disk, c Config) (spoolKeys, error) {
 	k := spoolKeys{wait: c.OnTrial}
 	name := c.SpoolKey
@@ -69,7 +69,7 @@ func loadSpoolKeys(home disk, c Config) (spoolKeys, error) {
 	return k, nil
 }
 
-// useKeys makes s seal what is appended from now on. It refuses keys that do not open what is there.
+// useKeys makes s seal all records that are appended from now on. It refuses keys that do not open the existing records.
 func (s *spool) useKeys(k spoolKeys) error {
 	for _, g := range s.segments {
 		if !g.sealed {
@@ -102,7 +102,7 @@ func segmentCipher(key []byte, g segment) cipher.AEAD {
 	return aead
 }
 
-// binding is what a sealed payload belongs to.
+// binding returns the additional data that binds a sealed payload to its record.
 func (r record) binding() []byte {
 	return append(binary.BigEndian.AppendUint64(nil, r.seq), r.source...)
 }
@@ -115,7 +115,7 @@ func (k spoolKeys) seal(g segment, r record) record {
 	return r
 }
 
-// open replaces the payloads of records from g by what was appended.
+// open decrypts the payloads of records from g in place.
 func (k spoolKeys) open(g segment, records []record) error {
 	if !g.sealed {
 		return nil

@@ -136,7 +136,7 @@ func (s *station) openPage(address string) error {
 	return nil
 }
 
-// noteUplink is told nil when the uplink connects, and otherwise why it is down.
+// noteUplink is called with nil when the uplink connects, and otherwise with the reason why it is down.
 func (s *station) noteUplink(err error) {
 	now := link.EdgeUplink{Connected: err == nil, Since: time.Now().UTC()}
 	if was := s.uplink.Load(); was.Connected == now.Connected {
@@ -150,8 +150,8 @@ func (s *station) noteUplink(err error) {
 	s.uplink.Store(&now)
 }
 
-// watchHost returns the machine's own sources, such that the configuration can turn them
-// off and the report has their values.
+// watchHost wraps the machine's own sources, so that the configuration can turn them
+// off and the report includes their values.
 func (s *station) watchHost(all []sources.Source) (watched []sources.Source) {
 	for _, src := range all {
 		watched = append(watched, sources.Source{Name: src.Name, Read: func(ctx context.Context) (map[string]any, error) {

@@ -27,8 +27,8 @@ const (
 	lookEvery         = 100 * time.Millisecond
 )
 
-// The key batch is stored as a comment. An older agent that takes the folder back would
-// refuse the whole configuration for it, and read nothing.
+// The key "batch" is stored as a comment. After a downgrade, an older agent would otherwise
+// refuse the whole configuration because of that key, and read nothing.
 const hiddenBatchKey = "#keepmq-batch:"
 
 var batchKey = regexp.MustCompile(`(?m)^batch:`)
@@ -116,7 +116,7 @@ func (s *supervisor) start(ctx context.Context, p plan.Plan, fallback *plant.Pla
 	s.plannedBatch.Store(cmp.Or(p.Batch, &s.defaultBatch))
 }
 
-// batch returns how long readings may wait. On trial they do not, because the server's answers to them count.
+// batch returns how long readings may wait. During a trial they do not wait, because the trial depends on the server's answers to them.
 func (s *supervisor) batch() time.Duration {
 	if s.state.Load().Trying.ID != "" {
 		return 0
@@ -158,7 +158,7 @@ func (s *supervisor) run(ctx context.Context) {
 	}
 }
 
-// change tries v, or the newest version that arrives meanwhile, and goes back if it fails.
+// change tries v, or the newest version that arrives meanwhile, and rolls back if it fails.
 func (s *supervisor) change(ctx context.Context, v link.Version) {
 	s.show(v, false)
 	old := s.plant.Load()
@@ -266,7 +266,7 @@ func (s *supervisor) newRefusal(old, x *plant.Plant) error {
 	return nil
 }
 
-// problems returns what cannot be read, or cannot be published as it should.
+// problems returns the problems with reading values and with publishing them.
 func (s *supervisor) problems() []link.EdgeProblem {
 	x := s.plant.Load()
 	devices := x.Devices()
@@ -280,8 +280,8 @@ func (s *supervisor) problems() []link.EdgeProblem {
 	return all[:min(len(all), link.MaxProblems)]
 }
 
-// regression reports a source that worked before and fails now, or that none works any
-// more. A new source that is not plugged in yet is no reason to go back.
+// regression reports a source that worked before and fails now, or that no source works any
+// more. A new source that is not plugged in yet is no reason to roll back.
 func regression(before, now map[string]string) error {
 	works := func(health map[string]string) bool { return slices.Contains(slices.Collect(maps.Values(health)), "") }
 	for _, name := range slices.Sorted(maps.Keys(now)) {

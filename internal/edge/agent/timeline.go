@@ -52,7 +52,7 @@ type timelineState struct {
 	Resumes bool `json:"resumes,omitempty"`
 	// Buffering says that readings may be waiting in memory. An orderly stop clears it.
 	Buffering bool `json:"buffering,omitempty"`
-	// Cuts are the last readings before each crash or power cut whose gap is not named yet.
+	// Cuts are the last readings before each crash or power cut whose gap is not reported yet.
 	Cuts []stamp `json:"cuts,omitempty"`
 }
 
@@ -134,7 +134,7 @@ func (t *timeline) setBuffering(buffering bool) {
 	}
 }
 
-// observeLocked reads the clock, and makes the last period the one that it is in.
+// observeLocked reads the clock, and makes sure that the last period matches it.
 func (t *timeline) observeLocked() Instant {
 	now := t.clock()
 	n := len(t.Periods)
@@ -193,7 +193,7 @@ func (t *timeline) periodOfLocked(seq uint64) period {
 	return t.Periods[i-1]
 }
 
-// errUnsettled asks for a new connection, which tells the server's time.
+// errUnsettled asks for a new connection, which provides the server's time.
 var errUnsettled = errors.New("the clock was set")
 
 // payloadOf returns a record's payload with its true time, or nil if the record lies in a gap.

@@ -20,7 +20,7 @@ type clockCheck struct {
 }
 
 // settle decides the true times of all readings so far. Only the uplink calls it, with the time in
-// a CONNACK that has just arrived; that is zero if the server is too old to tell.
+// a CONNACK that has just arrived. serverTime is zero if the server is too old to send it.
 //
 // The server's time counts only if it is the later one, because a clock that is not set yet is behind.
 // After a power cut at the site, that may be the server's clock. A delay of the CONNACK only makes the
@@ -70,7 +70,7 @@ func (t *timeline) settleBootLocked(boot string, trueOrigin time.Time) {
 }
 
 // settleEarlierBootsLocked settles the boots that ended before they reached the server. The last setting
-// of their clock counts, unless there is evidence against it. If there is none to go by, they become gaps.
+// of their clock is trusted, unless there is evidence against it. Boots without a usable setting become gaps.
 func (t *timeline) settleEarlierBootsLocked() error {
 	for i := range slices.Backward(t.Periods) {
 		p := t.Periods[i]
@@ -146,7 +146,7 @@ func (t *timeline) trueTimeLocked(s stamp) time.Time {
 // clockWarning is the difference from the server's clock that is worth a person's attention.
 const clockWarning = 30 * time.Second
 
-// clockGrace is how long after a boot NTP has to set the clock, before a wrong one is a problem.
+// clockGrace is how long NTP may take to set the clock after a boot. After that, a wrong clock is reported as a problem.
 const clockGrace = 10 * time.Minute
 
 // problem says how wrong the clock is, if it has not been set since the check.

@@ -21,7 +21,7 @@ type span struct {
 	Until uint64 `json:"until"`
 }
 
-// A turn bounds what follows a position, and says what else is not sent. It is immutable.
+// A turn bounds the range of readings that follows a position, and lists the other unsent readings. It is immutable.
 type turn struct {
 	Until uint64 `json:"until"`
 	Owed  []span `json:"owed"` // the backlog, oldest first
@@ -44,7 +44,7 @@ func (p position) floor() uint64 {
 	return p.Completed
 }
 
-// owes counts the numbers from first to last that are not done with.
+// owes counts the readings from first to last that are not completed.
 func (p position) owes(first, last uint64) (n uint64) {
 	within := func(s span) uint64 {
 		after := max(s.After, first-1)

@@ -104,7 +104,7 @@ func isWithin(path, dir string) bool {
 	return false
 }
 
-// report returns what the owner sees of the list. A file that cannot be used is also a problem, which raises an alert.
+// report describes the list for the owner. A file that cannot be used is also returned as a problem, which raises an alert.
 func (f *writableFile) report() (*link.EdgeWriting, []link.EdgeProblem) {
 	list, err := f.load()
 	if errors.Is(err, errNoWritable) {

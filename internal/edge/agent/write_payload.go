@@ -10,8 +10,8 @@ import (
 
 var errWritePayload = errors.New(`the payload must be like {"point": "pump.setpoint", "value": 21.5}`)
 
-// parseWrite returns the point of a write, and its value in JSON. It refuses a field that comes twice or
-// that it does not know, except one with the command's id, which a type's id_field adds.
+// parseWrite returns the point of a write, and its value in JSON. It refuses duplicate and unknown fields,
+// except for a field that holds the command's id, which a type's id_field adds.
 func parseWrite(payload []byte, id string) (point, value string, err error) {
 	if !json.Valid(payload) {
 		return "", "", errWritePayload

@@ -1,5 +1,5 @@
-// Package command holds the commands that run on an edge device. They are all of the
-// program keepmq-edge, and part of "keepmq edge". It must not import the server.
+// Package command holds the commands that run on an edge device. They make up the whole
+// program keepmq-edge, and are part of "keepmq edge". The package must not import the server.
 package command
 
 import (

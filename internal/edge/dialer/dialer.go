@@ -108,7 +108,7 @@ func requestTunnel(conn net.Conn, user *url.Userinfo, address string) error {
 	if err := request.Write(conn); err != nil {
 		return err
 	}
-	// The buffer takes nothing of the tunnel, because in TLS the client speaks first.
+	// The buffer cannot consume data of the tunnel, because in TLS the client speaks first.
 	answer, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, maxAnswer)), request) //nolint:bodyclose // the body is the tunnel
 	switch {
 	case err != nil:

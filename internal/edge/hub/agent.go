@@ -82,7 +82,7 @@ func (s *Service) noteSeen(a *agent) {
 	})
 }
 
-// admit takes a place for a link or a tunnel, which release gives back.
+// admit reserves a slot for a link or a tunnel. release frees it.
 func (s *Service) admit(d device) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -97,7 +97,7 @@ func (s *Service) admit(d device) error {
 	return nil
 }
 
-// enter makes a the link of its device, in place of an older one.
+// enter registers the agent as the link of its device, in place of an older one.
 func (s *Service) enter(a *agent) {
 	defer s.touch(a.device)
 	s.mu.Lock()

@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/notify/alert"
 )
 
-// alertsFor returns what the owner should hear about a change of state.
+// alertsFor returns the alerts for the owner that a change of state raises.
 func alertsFor(old, now link.State) (all []alert.Alert) {
 	if now.Failed.ID != "" && now.Failed.ID != old.Failed.ID {
 		all = append(all, alert.Alert{Rule: "edge.rollback", Summary: fmt.Sprintf("Version %d was rolled back: %s.", now.Failed.Number, now.Reason)})

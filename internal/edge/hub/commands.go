@@ -45,10 +45,10 @@ func (r commandRouter) SendDirect(ctx context.Context, m broker.Direct) (broker.
 	return r.hub.sendCommand(ctx, a, m), nil
 }
 
-// commandTopics returns how the topics of the commands to a device begin.
+// commandTopics returns the topic prefix of the commands to a device.
 func (d device) commandTopics() string { return "iot-2/type/" + d.typ + "/id/" + d.id + "/cmd/" }
 
-// sendCommand waits until the agent has finished the command before, and gives it this one.
+// sendCommand waits until the agent has finished the previous command, and gives it this one.
 func (s *Service) sendCommand(ctx context.Context, a *agent, m broker.Direct) broker.Outcome {
 	id, err := uuid.Parse(m.ID)
 	if err != nil || id.Version() != 7 { // which holds the time when the command was queued
@@ -73,7 +73,7 @@ func (s *Service) sendCommand(ctx context.Context, a *agent, m broker.Direct) br
 	queued := time.Unix(id.Time().UnixTime())
 	command := link.Command{ID: m.ID, Name: name, Payload: m.Payload, Left: time.Until(m.Expires), Age: max(time.Since(queued), 0)}
 	if handOver(ctx, stream, command) != nil {
-		return broker.Unconfirmed // it is sent again, and the agent knows a repeat
+		return broker.Unconfirmed // it is sent again, and the agent recognises a duplicate
 	}
 	return broker.Acknowledged
 }

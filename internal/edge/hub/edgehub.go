@@ -1,8 +1,8 @@
-// Package hub is the server's side of edge agents: the versions of their
-// configurations, fleets that share one, their state, commands to them, and tunnels to what is behind them.
+// Package hub is the server's side of edge agents: the versions of their configurations, fleets that
+// share a configuration, their state, commands to them, and tunnels to the machines behind them.
 //
-// It admits an agent as the broker does, and drops it when the broker would. What an
-// agent says is untrusted, and concerns only its own device. Types whose names begin
+// It admits an agent as the broker does, and drops it when the broker would. An agent's
+// reports are untrusted, and concern only its own device. Types whose names begin
 // with Edge or Tunnel are also schemas of the REST API.
 package hub
 
@@ -31,7 +31,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A Config is what a Service works with. All fields are required but the last four.
+// A Config holds the dependencies of a Service. All fields are required except for the last four.
 type Config struct {
 	DB        store.DB
 	Access    access.Checker
@@ -83,7 +83,7 @@ func New(c Config) *Service {
 	return s
 }
 
-// Run has agents checked again whenever their rights change. When ctx ends, it
+// Run checks agents again whenever their rights change. When ctx ends, it
 // disconnects them.
 func (s *Service) Run(ctx context.Context) {
 	if err := s.endOrphans(ctx); err != nil && ctx.Err() == nil {

@@ -18,12 +18,12 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A fleet gives all devices of a type or group one template. Requests only store what is
-// wanted (fleet_apply.go, fleet_control.go, variables.go). A loop compares that with what
-// devices have (fleet_run.go), moves each device through its states (fleet_member.go),
+// A fleet gives all devices of a type or group one template. Requests only store the desired
+// state (fleet_apply.go, fleet_control.go, variables.go). A loop compares it with the devices' actual
+// state (fleet_run.go), moves each device through its states (fleet_member.go),
 // and sends it an ordinary version when its phase allows (fleet_round.go, fleet_write.go).
-// All progress is in the database. A round takes one batch of devices, of those to which something
-// has happened (fleet_tracker.go), and knows the others by their counts (fleet_count.go).
+// All progress is in the database. A round handles one batch of the devices that have
+// changed (fleet_tracker.go), and uses only counts for the others (fleet_count.go).
 
 // The states of a fleet. Only the first three are stored.
 const (
@@ -189,8 +189,8 @@ func (f fleet) matches(args []any) (string, []any) {
 	return where + " AND " + records.IsListedIn(fmt.Sprintf("$%d", len(args))), args
 }
 
-// claimedBy returns the SQL expression for the fleet that has a row d of device before f
-// can, or an empty text.
+// claimedBy returns the SQL expression for the fleet that claims a row d of device with priority
+// over f, or an empty text.
 func (f fleet) claimedBy(all []fleet, args []any) (string, []any) {
 	cases := "CASE WHEN FALSE THEN ''"
 	for _, other := range all {
@@ -253,7 +253,7 @@ func (f fleet) target() string {
 	return fmt.Sprintf("%q %q %d %t", f.settings.Type, f.settings.Group, f.groupCreated, f.groupExists)
 }
 
-// selection returns the devices of f's type and group. Unlike matches, it takes a later group with the same ID for f's.
+// selection returns the devices of f's type and group. Unlike matches, it treats a later group with the same ID as f's group.
 func (f fleet) selection() devices.Selection {
 	return devices.Of(f.org, f.settings.Type, f.settings.Group)
 }

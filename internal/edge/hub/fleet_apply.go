@@ -26,13 +26,13 @@ const (
 	// previewTime is how long a request parses configurations. The fleet's own check, which
 	// precedes sending, does the rest.
 	previewTime = 5 * time.Second
-	// forecastTime is how long a request looks at devices at all.
+	// forecastTime is the total time that a request may spend on examining devices.
 	forecastTime = 15 * time.Second
 )
 
 var fleetName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]{0,59}$`)
 
-// An EdgeFleetChange creates or changes a fleet. What it leaves out stays as it is.
+// An EdgeFleetChange creates or changes a fleet. Omitted fields keep their values.
 type EdgeFleetChange struct {
 	Text        string  `json:"text,omitempty" doc:"The template: YAML with variables, at most 256 KiB."`
 	Comment     string  `json:"comment,omitempty" maxLength:"200"`

@@ -13,10 +13,10 @@ import (
 // queuedBatches is how many batches of changed devices are remembered by name. Beyond that, a fleet scans all its devices.
 const queuedBatches = 100
 
-// A changeSet has the devices of one organisation to which something has happened.
+// A changeSet holds the devices of one organisation that have changed.
 type changeSet struct {
 	names map[records.DeviceName]bool
-	all   bool // it may have happened to any
+	all   bool // any device may have changed
 }
 
 // A changeInbox collects changes for RunFleets, of the organisations that have fleets.
@@ -25,7 +25,7 @@ type changeInbox struct {
 	byOrg map[auth.OrgID]*changeSet
 }
 
-// swap returns the changes since its last call, and from now on collects those that concern some fleets.
+// swap returns the changes since its last call, and from now on collects those that concern the given fleets.
 func (in *changeInbox) swap(heads []fleetHead) map[auth.OrgID]*changeSet {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -46,8 +46,8 @@ func (s *Service) noteChange(org auth.OrgID, edit func(*changeSet)) {
 	}
 }
 
-// touch has the fleets look at a device. Whatever changes a field of its member, or whether it is online,
-// must call it afterwards.
+// touch makes the fleets re-evaluate a device. Code that changes a field of the device's member, or whether the
+// device is online, must call it afterwards.
 func (s *Service) touch(d device) {
 	s.noteChange(d.org, func(c *changeSet) {
 		c.names[d.name()] = true

@@ -67,7 +67,7 @@ func (f *fleet) resume(ctx context.Context, tx *store.Tx, skipFailed bool) error
 }
 
 // goBack makes an earlier text the newest revision, without phases, and returns its number.
-// Devices that never left it are sent nothing.
+// Devices that still run that text are sent nothing.
 func (s *Service) goBack(ctx context.Context, tx *store.Tx, a iam.Actor, f *fleet, c EdgeFleetControl) (int64, error) {
 	newest, err := f.readRevision(ctx, tx, 0)
 	if err != nil {

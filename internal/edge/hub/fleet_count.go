@@ -43,7 +43,7 @@ func (f fleet) readCounts(ctx context.Context, from store.Viewer) (counts, error
 	return c, err
 }
 
-// addCounts must be called by whatever adds, changes or deletes a row of edge_fleet_device.
+// addCounts updates the stored counts. All code that adds, changes or deletes a row of edge_fleet_device must call it.
 func (f fleet) addCounts(ctx context.Context, tx *store.Tx, changes counts) error {
 	const q = `INSERT INTO edge_fleet_count (org, fleet, state, stale, phased, total) VALUES ($1, $2, $3, $4, $5, $6)
 		ON CONFLICT (org, fleet, state, stale, phased) DO UPDATE SET total = edge_fleet_count.total + excluded.total`
@@ -74,7 +74,7 @@ func (t tally) add(c counts) {
 	}
 }
 
-// due returns how many devices the phases are about.
+// due returns how many devices take part in the phases.
 func (t tally) due() int {
 	n := t.phased
 	return n[Checking] + n[Waiting] + n[OnTrial] + n[Watching] + n[Healthy] + n[Failed]

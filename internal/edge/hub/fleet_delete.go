@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// deleted is the stored state of a fleet that is gone for everybody, but still has rows to be deleted.
+// deleted is the stored state of a fleet that is no longer visible, but still has rows to be deleted.
 const deleted = "deleted"
 
 // DeleteFleet deletes a fleet. Its devices keep their versions and their variables.

@@ -124,7 +124,7 @@ type checker struct {
 	known verdicts
 }
 
-// A finding is what a checker has learnt about one device.
+// A finding is a checker's result for one device.
 type finding struct {
 	digest, mistake string
 	parsed          bool

@@ -55,7 +55,7 @@ func (s *Service) FleetDevices(
 	return all, next, err
 }
 
-// findListed returns up to limit devices that FleetDevices would list for only, which must be valid, and that keep accepts.
+// findListed returns up to limit devices that match the filter only, as in FleetDevices, and that keep accepts. only must be valid.
 func (f fleet) findListed(
 	ctx context.Context, tx *store.Tx, only string, after records.DeviceName, limit int, keep func(*member) bool,
 ) (found []member, _ error) {

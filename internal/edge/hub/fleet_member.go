@@ -187,7 +187,7 @@ func (s *Service) online(d device) bool {
 	return offline == nil
 }
 
-// withheld reports whether a version from a fleet must not go to its device now: it has
+// withheld reports whether a version from a fleet must not go to its device now: the version has
 // not arrived, and the device has lost its slot or its fleet.
 func (s *Service) withheld(ctx context.Context, d device, v EdgeVersion) (withheld bool, err error) {
 	if v.Fleet == "" || v.Outcome != "" {

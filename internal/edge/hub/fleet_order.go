@@ -7,9 +7,9 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// An order changes the progress of all devices of a fleet at once, without writing their rows. The fleet logs it
-// and changes its counts, and whoever reads a row applies the orders that it lacks. Rounds then rewrite the rows,
-// and empty the log. So the standing after an order must follow from the standing before it.
+// An order changes the progress of all devices of a fleet at once, without writing their rows. The fleet logs the order
+// and updates its counts. A reader of a row applies the orders that the row lacks. Rounds then rewrite the rows,
+// and empty the log. So a device's standing after an order must depend only on its standing before the order.
 type order string
 
 // The orders. Their names are stored.
@@ -47,7 +47,7 @@ type orderLog struct {
 	last    int64  // the number of the newest order, also if that is no longer pending
 }
 
-// A storedProgress is a progress as its row has it. orderLog.current says what it means now.
+// A storedProgress is a progress as it is stored in its row. orderLog.current applies the pending orders to it.
 type storedProgress struct {
 	written   progress
 	lastOrder int64

@@ -52,7 +52,7 @@ func (f fleet) readRevision(ctx context.Context, tx *store.Tx, number int64) (Ed
 	return all[0], nil
 }
 
-// addRevision makes r the newest revision of f, and has every device checked against it.
+// addRevision makes r the newest revision of f, and schedules a check of every device against it.
 // The caller has chosen f's phase.
 func (s *Service) addRevision(ctx context.Context, tx *store.Tx, a iam.Actor, f *fleet, r EdgeFleetRevision) error {
 	author, err := nameOf(ctx, tx, a)
@@ -112,7 +112,7 @@ type renderer struct {
 	skeletonID string
 }
 
-// A rendering is the configuration of one device, less the skeleton.
+// A rendering is the configuration of one device, without the skeleton.
 type rendering struct {
 	fills  []string
 	stored string // the fills as JSON
@@ -144,10 +144,10 @@ func (r renderer) render(d device, values map[string]string) (rendering, error) 
 	return rendering{fills, string(stored), sha(r.skeletonID + string(stored))[:32]}, err
 }
 
-// verdicts has, by digest, what is wrong with each rendering that was parsed: "" if nothing.
+// verdicts holds the error message of each rendering that was parsed, by digest. It is "" for a valid one.
 type verdicts map[string]string
 
-// judge parses a rendering, unless known has it, and returns what is wrong with it.
+// judge parses a rendering, unless known has its verdict, and returns its error message.
 func (s *Service) judge(ctx context.Context, org auth.OrgID, r renderer, x rendering, known verdicts) (string, error) {
 	if mistake, ok := known[x.digest]; ok {
 		return mistake, nil

@@ -104,9 +104,9 @@ func (r *round) admit(m *member) {
 	}
 }
 
-// changingAfterPhases returns the configured devices that are to change after the last phase. For
-// several at once, as through a file of values, the phases begin again. A single device needs no
-// phases, and neither do new ones, which have nothing to lose.
+// changingAfterPhases returns the configured devices that are to change after the last phase. If several
+// change at once, as through a file of values, the phases begin again. A single device needs no
+// phases, and neither do new devices, which have no working configuration to lose.
 func (r *round) changingAfterPhases() (changing []*member) {
 	if !r.fleet.checked || !r.fleet.lastPhase() || r.fleet.schedule.Phases() == 1 {
 		return nil
@@ -154,7 +154,7 @@ func (r *round) awaitedSince(m *member) time.Time {
 	return m.changed
 }
 
-// deadline returns when observe must see a device on trial or in its soak again, if nothing happens to it.
+// deadline returns when observe must check a device on trial or in its soak again, unless the device changes earlier.
 func (r *round) deadline(m *member) time.Time {
 	overdue := r.awaitedSince(m).Add(r.fleet.schedule.Timeout() + time.Microsecond)
 	if m.state == OnTrial {
@@ -275,7 +275,7 @@ func (r *round) advance(t tally) {
 	}
 }
 
-// vacancies says to how many devices a round may send: in all, and with and without a part in the phases.
+// vacancies says to how many devices a round may send: in total, within the phases, and outside them.
 type vacancies struct{ total, phased, unphased int }
 
 func (f fleet) vacancies(t tally, now time.Time) (free vacancies) {

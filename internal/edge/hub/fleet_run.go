@@ -19,7 +19,7 @@ const parseTime = time.Second
 // maxVerdicts is how many verdicts a fleet remembers from one round to the next.
 const maxVerdicts = 10_000
 
-// WakeFleets makes RunFleets look at the fleets soon.
+// WakeFleets makes RunFleets check the fleets soon.
 func (s *Service) WakeFleets() { s.fleetWake.Notify() }
 
 // RunFleets brings devices to their fleets' configurations until ctx ends.
@@ -54,7 +54,7 @@ func (s *Service) RunFleets(ctx context.Context) {
 	})
 }
 
-// A fleetRunner is the memory of RunFleets. It only saves work, and may be lost at any time.
+// A fleetRunner holds the caches of RunFleets. They only save work, and may be lost at any time.
 type fleetRunner struct {
 	*Service
 	templates map[string]*parsedRevision   // by the revision's ID
@@ -77,7 +77,7 @@ const selectHeads = `SELECT f.org, f.name, r.id FROM edge_fleet f JOIN edge_flee
 
 func (h *fleetHead) fields() []any { return []any{&h.org, &h.name, &h.revisionID} }
 
-// step takes one round with each fleet. It reports whether one has more to do at once.
+// step runs one round for each fleet. It reports whether a fleet has more to do at once.
 func (x *fleetRunner) step(ctx context.Context) (busy bool, err error) {
 	heads, err := store.Collect(store.ForAll(ctx), x.DB, (*fleetHead).fields,
 		selectHeads+`WHERE f.state <> $1 AND f.org IN (`+records.EnabledOrgs+`)`, deleted)
@@ -154,8 +154,8 @@ func retryIfChanged(err error) (busy bool, _ error) {
 	return false, err
 }
 
-// play tries a round on a snapshot, which shows whether it has anything to write, and what must be parsed.
-// It parses that outside any transaction, and then decides again with the write lock.
+// play tries a round on a snapshot, which shows whether it has anything to write, and which renderings must be parsed.
+// It parses those outside any transaction, and then decides again with the write lock.
 func (x *fleetRunner) play(ctx context.Context, h fleetHead, scope string, blank round) (*round, error) {
 	var r round
 	decide := func(tx *store.Tx) error {
@@ -202,7 +202,7 @@ func (x *fleetRunner) template(ctx context.Context, h fleetHead) (*parsedRevisio
 	return x.templates[h.revisionID], nil
 }
 
-// read returns the fleet, all of its organisation, and its counts. It fails with errFleetChanged if the fleet is no longer at h.
+// read returns the fleet, all fleets of its organisation, and its counts. It fails with errFleetChanged if the fleet no longer matches h.
 func (h *fleetHead) read(ctx context.Context, tx *store.Tx) (f fleet, all []fleet, t tally, err error) {
 	heads, err := store.Collect(ctx, tx, (*fleetHead).fields, selectHeads+`WHERE f.org = $1 AND f.name = $2`, h.org, h.name)
 	if err != nil {
@@ -220,7 +220,7 @@ func (h *fleetHead) read(ctx context.Context, tx *store.Tx) (f fleet, all []flee
 	return all[i], all, t, err
 }
 
-// read gets what decide needs. scope is that of the tracker which has chosen the devices.
+// read loads the data that decide needs. scope is the scope of the tracker that has chosen the devices.
 func (r *round) read(ctx context.Context, tx *store.Tx, h fleetHead, scope string) error {
 	f, all, t, err := h.read(ctx, tx)
 	if err != nil {

@@ -16,8 +16,8 @@ import (
 // in memory: a new one begins with a scan, which gives every device a round.
 type tracker struct {
 	typ   string // of the fleet's devices; "": any
-	scope string // what the scan holds for; see scopeOf
-	pace  pace   // what the deadlines hold for
+	scope string // the scope for which the scan is valid; see scopeOf
+	pace  pace   // the pace for which the deadlines are valid
 
 	stage   scanStage
 	cursor  records.DeviceName
@@ -26,7 +26,7 @@ type tracker struct {
 	queue     agenda // the devices that need a round now, in the order of arrival
 	arrivals  int64
 	deadlines agenda // those on trial or in their soak, by the microsecond of their next round
-	// Those that wait and are online, with and without a part in the phases.
+	// The waiting devices that are online, within the phases and outside them.
 	readyPhased, readyUnphased agenda
 }
 
@@ -38,7 +38,7 @@ const (
 	scanDone
 )
 
-// A pace is what deadlines depend on.
+// A pace holds the state and the settings of a fleet on which deadlines depend.
 type pace struct{ state, soak, timeout string }
 
 // scopeOf describes everything about an organisation's fleets whose change can concern any device of f.
@@ -52,7 +52,7 @@ func scopeOf(f fleet, all []fleet) string {
 	return strings.Join(parts, " ")
 }
 
-// follow adapts t to what requests have done to its fleet.
+// follow updates t after requests have changed its fleet.
 func (t *tracker) follow(f fleet, all []fleet) {
 	scope := scopeOf(f, all)
 	restored := t.settled && f.orders.pending != ""
@@ -62,7 +62,7 @@ func (t *tracker) follow(f fleet, all []fleet) {
 	t.setPace(f)
 }
 
-// setPace has all deadlines worked out again if the pace of f has changed.
+// setPace causes all deadlines to be recomputed if the pace of f has changed.
 func (t *tracker) setPace(f fleet) {
 	if p := (pace{f.state, f.settings.Soak, f.settings.Timeout}); p != t.pace {
 		t.pace = p
@@ -70,7 +70,7 @@ func (t *tracker) setPace(f fleet) {
 	}
 }
 
-// hear queues changed devices, or begins again if that would make more than limit. A nil c says that they were not collected.
+// hear queues changed devices, or restarts the scan if the queue would exceed limit. A nil c says that changes were not collected.
 func (t *tracker) hear(c *changeSet, limit int) {
 	if c == nil || c.all {
 		*t = tracker{}

@@ -110,7 +110,7 @@ func (s *Service) saveMembers(ctx context.Context, tx *store.Tx, f fleet, member
 	return s.Alerts.Follow(ctx, tx, invalidAlert(f, "", ""), alert.Resolved)
 }
 
-// alertInvalid tells of devices that became invalid while nobody applied anything.
+// alertInvalid raises an alert about devices that became invalid without a change to the fleet being applied.
 func (r *round) alertInvalid(ctx context.Context, tx *store.Tx) error {
 	for i := range r.members {
 		if m := &r.members[i]; m.shown() == Invalid && r.before.checked && m.reason != m.before.reason {

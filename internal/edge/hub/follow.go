@@ -96,7 +96,7 @@ func (s *Service) steer(a *agent, state link.State, known EdgeDevice) error {
 	return err
 }
 
-// note stores a new state. Alerts come first: after a crash they are counted twice, not lost.
+// note stores a new state. Alerts are raised first, so that a crash can count them twice but cannot lose them.
 func (s *Service) note(a *agent, old, state link.State) error {
 	ctx := a.life
 	for _, x := range alertsFor(old, state) {

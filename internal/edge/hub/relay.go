@@ -81,7 +81,7 @@ func (s *Service) Relay(ctx context.Context, caller Caller, org auth.OrgID, id s
 
 var errUserLeft = errors.New("the user left")
 
-// usable returns a tunnel if the caller requested it, and still may.
+// usable returns a tunnel if the caller requested it, and still has the permission to do so.
 func (s *Service) usable(ctx context.Context, caller Caller, org auth.OrgID, id string) (a iam.Actor, t Tunnel, err error) {
 	ctx, cancel := context.WithTimeout(ctx, checkWithin)
 	defer cancel()

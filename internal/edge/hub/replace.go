@@ -57,8 +57,8 @@ func (s *Service) Replace(ctx context.Context, a iam.Actor, org auth.OrgID, name
 	return x, nil
 }
 
-// wantWorkingVersion returns the version that a new computer gets. If the old one rolled the newest
-// back, it sends the one before again, because the new computer has nothing to go back to.
+// wantWorkingVersion returns the version that a new computer gets. If the old computer rolled the newest version
+// back, it sends the previous version again, because the new computer has nothing to roll back to.
 func (s *Service) wantWorkingVersion(ctx context.Context, a iam.Actor, known EdgeDevice) (int64, error) {
 	d := known.device
 	if known.Progress != RolledBack || known.Running == 0 {

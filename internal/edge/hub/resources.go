@@ -13,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Resources declares the life cycle of what this package keeps.
+// Resources declares the life cycle of the data that this package stores.
 var Resources = []resource.Resource{{
 	Name:    "edge fleet",
 	Subject: "edge",

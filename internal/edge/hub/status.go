@@ -28,7 +28,7 @@ const (
 	RolledBack   = "rolled-back"
 )
 
-// An EdgeDevice is what a device should run, what it runs, and how that goes.
+// An EdgeDevice describes a device's desired configuration, the one that it runs, and its health.
 type EdgeDevice struct {
 	Device   string             `json:"device" doc:"TYPE:ID."`
 	Online   bool               `json:"online" doc:"If not, the rest is from its last report."`
@@ -151,8 +151,8 @@ func (s *Service) Status(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 	return x, err
 }
 
-// Discover has a device search its surroundings, and returns a configuration for what it
-// found. That quotes values, so the actor must also be allowed to receive them.
+// Discover makes a device search its surroundings, and returns a configuration for the sources that it
+// found. The configuration quotes values, so the actor must also be allowed to receive them.
 func (s *Service) Discover(ctx context.Context, a iam.Actor, org auth.OrgID, name string, q link.EdgeSearch) (string, error) {
 	ctx, d, err := s.find(ctx, a, org, name, rbac.DeviceManage)
 	if err == nil {

@@ -42,7 +42,7 @@ func fleetOrigin(fleet resource.Object) resource.Object {
 	return resource.Object{}.With("state", "halted").With("reason", "it was imported before all devices had this revision; resume it if that is still wanted")
 }
 
-// importFleet gives a fleet its newest revision, and the one that going back leads to.
+// importFleet gives a fleet its newest revision, and the revision to which it would roll back.
 func importFleet(ctx context.Context, im resource.Importer, fleet resource.Object) error {
 	revisions := map[string]resource.Object{}
 	err := im.Each("edge-fleet-revisions", func(line resource.Object) error {

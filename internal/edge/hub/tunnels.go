@@ -37,7 +37,7 @@ const (
 	listedFor     = 30 * 24 * time.Hour // longer than any certificate lives
 )
 
-// A TunnelRequest asks for access to something behind a device.
+// A TunnelRequest asks for access to a target behind a device.
 type TunnelRequest struct {
 	Device      string `json:"device" maxLength:"200" doc:"ID or TYPE:ID."`
 	Target      string `json:"target" maxLength:"300" doc:"HOST:PORT, as the device sees it."`
@@ -210,7 +210,7 @@ func (s *Service) tunnel(ctx context.Context, a iam.Actor, org auth.OrgID, id st
 	return all[0], nil
 }
 
-// advance moves t on from the state from, and records that. Of two callers, one succeeds.
+// advance changes t from the state from to its new state, and records the change. Of two concurrent callers, only one succeeds.
 func (s *Service) advance(ctx context.Context, a iam.Actor, t *Tunnel, from, action string) error {
 	return s.DB.Update(store.ForOrg(ctx, string(t.device.org)), func(tx *store.Tx) (err error) {
 		if from == Waiting {

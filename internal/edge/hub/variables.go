@@ -25,7 +25,7 @@ const (
 	devicesPerTurn = 200     // whose variables one transaction writes
 )
 
-// exampleDevice stands in while a fleet has no device to check its template with.
+// exampleDevice is used to check a fleet's template while the fleet has no device.
 var exampleDevice = template.Device{Type: "type", ID: "id"}
 
 // EdgeVariables is the variables of a device, and the fleet that uses them.
@@ -43,7 +43,7 @@ type EdgeVariableChange struct {
 	Unset  []string          `json:"unset,omitempty" maxItems:"100"`
 }
 
-// An EdgeVariableResult says what changed variables mean.
+// An EdgeVariableResult describes the effect of a change of variables.
 type EdgeVariableResult struct {
 	Named   int               `json:"named" doc:"Devices in the request."`
 	Changed int               `json:"changed" doc:"Devices whose variables differ now."`
@@ -64,8 +64,8 @@ func ownerOf(ctx context.Context, tx *store.Tx, all []fleet, d device) (fleet, e
 	return fleet{}, err
 }
 
-// mayAffectFleets refuses a change to a device that a fleet outside the reach matches, because the
-// device's failure would halt that fleet. One that is overridden counts too: it may get the device back.
+// mayAffectFleets refuses a change to a device that a fleet outside the reach matches, because the device's
+// failure would halt that fleet. An overridden fleet counts too, because it may get the device back.
 func mayAffectFleets(ctx context.Context, tx *store.Tx, all []fleet, reach devices.Reach, d device) error {
 	outside := slices.DeleteFunc(slices.Clone(all), func(f fleet) bool { return f.within(reach) })
 	if len(outside) == 0 {

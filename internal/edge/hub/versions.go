@@ -43,8 +43,8 @@ const (
 	withoutText    = `'', NULL FROM edge_version WHERE`
 )
 
-// A versionBody is how the text of a version is stored. One from a fleet has only what
-// differs between devices, since 10,000 whole texts could take gigabytes.
+// A versionBody is the stored form of a version's text. A version from a fleet stores only the parts that
+// differ between devices, since 10,000 whole texts could take gigabytes.
 type versionBody struct {
 	content  string // the text, or the JSON of the skeleton's fills
 	skeleton string // its ID
@@ -116,7 +116,7 @@ func (s *Service) Configure(ctx context.Context, a iam.Actor, org auth.OrgID, na
 	return v, err
 }
 
-// wakeAgent has a device's newest version sent, if it is online.
+// wakeAgent triggers sending a device's newest version, if the device is online.
 func (s *Service) wakeAgent(d device) {
 	if agent, offline := s.agentOf(d); offline == nil {
 		agent.wake.Notify()
@@ -142,7 +142,7 @@ func insertVersion(ctx context.Context, tx *store.Tx, d device, v *EdgeVersion, 
 		AND number <> (SELECT COALESCE(MAX(number), 0) FROM edge_version WHERE`+ofDevice+`AND outcome = 'applied')`, d.args(v.Number-keptVersions)...)
 }
 
-// nameOf returns how people know an actor: by name, or as an API key.
+// nameOf returns an actor's display name: a person's name, or else the ID, as of an API key.
 func nameOf(ctx context.Context, tx *store.Tx, a iam.Actor) (name string, err error) {
 	if a.Principal.Kind == auth.Person {
 		name, err = records.PersonName(ctx, tx, a.Principal.ID)

@@ -13,10 +13,10 @@ import (
 // WriteCommand is the name of the command that writes to a machine.
 const WriteCommand = "write"
 
-// WriteExpiry is when a write expires that the command line or the console sends.
+// WriteExpiry is the expiry of a write that the command line or the console sends.
 const WriteExpiry = 15 * time.Second
 
-// Limits of what an agent says about commands.
+// Limits of an agent's reports about commands.
 const (
 	MaxReplies  = 10 // in one Answer
 	MaxWritable = 200
@@ -58,7 +58,7 @@ type WriteResult struct {
 	Previous json.RawMessage `json:"previous,omitempty"` // as it was read before
 }
 
-// DescribeReply returns a line for people about the payload of a Reply, or "" if it is no WriteResult.
+// DescribeReply returns a human-readable line about the payload of a Reply, or "" if it is not a WriteResult.
 func DescribeReply(payload []byte) string {
 	var r WriteResult
 	if json.Unmarshal(payload, &r) != nil {
@@ -89,7 +89,7 @@ func WritePayload(point, value string) ([]byte, error) {
 	return json.Marshal(map[string]any{"point": point, "value": json.RawMessage(value)})
 }
 
-// EdgeWriting is what a device lets commands write to. It is also a schema of the REST API.
+// EdgeWriting lists the points that a device lets commands write to. It is also a schema of the REST API.
 type EdgeWriting struct {
 	Off           string       `json:"off,omitempty" doc:"Why nothing can be written."`
 	MaxAgeSeconds int64        `json:"max_age_seconds,omitempty" doc:"The device refuses a command that was queued longer ago."`
@@ -106,7 +106,7 @@ type EdgeOutput struct {
 	Place string `json:"place" doc:"The address, and the register or node."`
 }
 
-// Takes returns the values that the point takes, as in "5 to 30 bar".
+// Takes describes the values that the point accepts, as in "5 to 30 bar".
 func (o EdgeOutput) Takes() string {
 	if o.Min == "" {
 		return "true or false"

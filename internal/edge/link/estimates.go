@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Traffic describes the bytes a day for a person.
+// Traffic returns the bytes per day in human-readable form.
 func (u EdgeUplink) Traffic() string {
 	text := "no estimate of the bytes a day yet"
 	if u.MeasuredSeconds > 0 {
@@ -17,7 +17,7 @@ func (u EdgeUplink) Traffic() string {
 	return text
 }
 
-// SpoolLife says for a person how long the spool would last.
+// SpoolLife returns in human-readable form how long the spool would last.
 func (u EdgeUplink) SpoolLife() string {
 	switch {
 	case u.MeasuredSeconds <= 0:
@@ -28,7 +28,7 @@ func (u EdgeUplink) SpoolLife() string {
 	return "about " + roughly(u.SpoolSeconds) + " without the server"
 }
 
-// roughly writes seconds in the largest unit of which they are at least two.
+// roughly formats a number of seconds in the largest unit that gives a value of at least two.
 func roughly(seconds int64) string {
 	const minute, hour, day = 60, 60 * 60, 24 * 60 * 60
 	switch {

@@ -96,7 +96,7 @@ type EdgeProblem struct {
 // Name returns the source, or the channel of the point.
 func (p EdgeProblem) Name() string { return strings.TrimSuffix(p.Source+"."+p.Point, ".") }
 
-// An EdgeGap is a time from which readings are lost.
+// An EdgeGap is a period whose readings are lost.
 type EdgeGap struct {
 	From     time.Time `json:"from"`
 	To       time.Time `json:"to"`

@@ -6,9 +6,9 @@ import (
 	"syscall"
 )
 
-// dialTCP opens a connection that acknowledges at once what it reads. By default Mosquitto holds a
-// small packet back until the last is acknowledged (Nagle's algorithm), and Linux delays that by
-// 40 ms. Each round of a backlog would take as long.
+// dialTCP opens a connection that sends TCP acknowledgements without delay. By default Mosquitto holds a
+// small packet back until the last one is acknowledged (Nagle's algorithm), and Linux delays the acknowledgement by
+// 40 ms. Each round of a backlog would take that long.
 func dialTCP(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := (&net.Dialer{Timeout: dialWithin}).DialContext(ctx, network, address)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
-// disjoint returns filters that match all that the given ones do, and of which no two match
+// disjoint returns filters that match every topic that the given ones match, and of which no two match
 // the same topic. Some brokers send a message once for each subscription that it matches.
 func disjoint(filters []topic.Filter) []topic.Filter {
 	var all []topic.Filter

@@ -8,7 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/link"
 )
 
-// This file works out what a session may have missed. MQTT 3.1.1 has no way for a broker to say so.
+// This file works out which messages a session may have missed. MQTT 3.1.1 has no way for a broker to report that.
 
 // GapPrefix begins the reason of each gap of a source.
 const GapPrefix = "source "
@@ -33,7 +33,7 @@ const (
 	staleAfter = 5 * time.Second
 )
 
-// An absence is a time in which the agent took no messages from a session.
+// An absence is a period in which the agent received no messages from a session.
 type absence struct {
 	from, to  time.Time // zero for a source's first connection
 	unqueued  bool      // the broker has not kept the session
@@ -61,7 +61,7 @@ func (s *Session) noteAlive(at time.Time) {
 	s.mark(Mark{Key: s.record.aliveKey(), Time: at.UnixNano()})
 }
 
-// noteReturn names the gap of the absence that a new connection ends, if it has one.
+// noteReturn is called when a new connection ends an absence. It reports the absence's gap, if there is one.
 func (s *Session) noteReturn(present bool, now time.Time) {
 	from := s.markedTime(s.record.aliveKey())
 	if from.IsZero() {
@@ -98,7 +98,7 @@ func (s *Session) noteQoS0(retained bool, now time.Time) {
 	s.nameGap(gapQoS0, away.from, away.to, 0)
 }
 
-// noteBacklogEnd names a gap if the backlog had just the size at which brokers usually stop queueing.
+// noteBacklogEnd reports a gap if the backlog had just the size at which brokers usually stop queueing.
 func (s *Session) noteBacklogEnd() {
 	c := s.conn
 	full := c.backlog.count >= usualQueue && c.backlog.count <= usualQueue+queueMargin
@@ -124,7 +124,7 @@ func (s *Session) notePacketID(id uint16, now time.Time) {
 	}
 }
 
-// nameDropped names the gap of the dropped messages that have been counted since the last call.
+// nameDropped reports the gap of the dropped messages that have been counted since the last call.
 func (s *Session) nameDropped(now time.Time) {
 	c := s.conn
 	if c.dropped > 0 {
@@ -152,7 +152,7 @@ type idSequence struct {
 	last    uint16 // 0 before the first
 	inOrder int    // how many have been one above the last
 	erratic bool
-	// lenientUntil ends a time in which subscriptions overlapped. Mosquitto then uses up an id for each.
+	// lenientUntil is the end of a period in which subscriptions overlapped. Mosquitto then uses up an id for each subscription.
 	lenientUntil time.Time
 }
 

@@ -69,7 +69,7 @@ func decode(b []byte) (v any, ok bool) {
 // bareValue finds strings, to skip them, and what follows a separator without quotes.
 var bareValue = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|[:,\[][^"{}\[\],:]*`)
 
-// quoteBareValues makes strings of the values that firmware prints and JSON does not have,
+// quoteBareValues quotes the values that firmware prints but that are not valid JSON,
 // such as nan, ovf or +21.5, so that each spoils only its own field.
 func quoteBareValues(b []byte) []byte {
 	var out []byte
@@ -155,8 +155,8 @@ func sampleValue(v any, asText bool) any {
 	return v
 }
 
-// numberOf returns a number with all its digits. A whole one that is too long for that
-// is an identifier, and stays a text.
+// numberOf returns a number with all its digits. An integer that is too long for that
+// is treated as an identifier, and stays a text.
 func numberOf(text string) any {
 	if whole, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return whole

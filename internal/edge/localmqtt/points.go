@@ -12,8 +12,8 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
-// doubtFieldAfter is how many messages may lack a field that none has had, before that is
-// a problem. Many devices send only the fields that changed.
+// doubtFieldAfter is how many messages may lack a field that has never been seen, before a problem is
+// reported. Many devices send only the fields that changed.
 const doubtFieldAfter = 10
 
 // points turns the messages of one source into samples.
@@ -25,7 +25,7 @@ type points struct {
 
 	found  []bool // by point: a message has had its field
 	misses []int  // by point: the messages that lacked it until then
-	// heard has when each channel last had a value, or the zero time once that is reported as too long ago.
+	// heard holds the time of each channel's last value, or the zero time once the channel has been reported as silent.
 	heard map[channel]time.Time
 }
 
@@ -59,8 +59,8 @@ func newPoints(s *plan.Source, now time.Time) (*points, error) {
 	return p, nil
 }
 
-// inherit takes over what is known of the points that an edit has not touched. untouched
-// has their old indexes by their new ones.
+// inherit copies the state of the points that an edit has not changed. untouched
+// maps their new indexes to their old ones.
 func (p *points) inherit(old *points, untouched map[int]int) {
 	moved := map[int]int{}
 	for i, was := range untouched {

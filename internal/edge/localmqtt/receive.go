@@ -22,7 +22,7 @@ const (
 	backlogStartsWithin = 100 * time.Millisecond
 	// busyRound is a number of messages in one round trip that shows a backlog, however large the broker's window is.
 	busyRound = 20
-	// maxBacklogTime ends a backlog that cannot be told from heavy traffic.
+	// maxBacklogTime ends a backlog that cannot be distinguished from heavy traffic.
 	maxBacklogTime = 30 * time.Second
 )
 
@@ -134,8 +134,8 @@ func (s *Session) round(ctx context.Context, request func(context.Context) error
 	return count, nil
 }
 
-// takeBatch waits for a message until patience ends, and commits it together with those that are
-// ready too. It returns how many of them must be acknowledged.
+// takeBatch waits for a message until its second context ends, and commits it together with the other messages that are
+// ready. It returns how many of them must be acknowledged.
 func (s *Session) takeBatch(ctx, patience context.Context) (int, error) {
 	c := s.conn
 	impatient, cancel := context.WithCancel(patience)

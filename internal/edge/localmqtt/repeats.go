@@ -9,7 +9,7 @@ import (
 
 // This file recognises the two kinds of messages that a broker sends more than once.
 
-// receiptSlots is for how many of a session's last messages a redelivery is recognised.
+// receiptSlots is the number of a session's most recent messages for which a redelivery is recognised.
 const receiptSlots = 1024
 
 // isRedelivery notes a message with QoS 1, and reports whether it has been taken before. That
@@ -46,8 +46,8 @@ func pointKey(source *plan.Source, point int) uint64 {
 // noteValue remembers a value, and decides whether it is recorded if it is a retained one. A
 // broker sends its retained messages again with each SUBSCRIBE [MQTT-3.8.4-3].
 //
-// A retained value with a time is new if its channel has had no later one, and not the same.
-// One without a time is recorded only if it must have been published during the last absence,
+// A retained value with a time is new unless its channel has already had that value or a later one.
+// A value without a time is recorded only if it must have been published during the last absence,
 // and the session cannot have queued it. Otherwise its age is unknown.
 func (s *Session) noteValue(source *plan.Source, x *plan.Sample, m *client.Message) {
 	point := pointKey(source, x.Point)

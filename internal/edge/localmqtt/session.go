@@ -44,7 +44,7 @@ type Reader struct {
 	Report plan.Report
 
 	points *points
-	// unrefreshed are the filters of the points that have not been sent their retained messages on this connection.
+	// unrefreshed are the filters of the points that have not received their retained messages on this connection.
 	unrefreshed []topic.Filter
 }
 
@@ -59,7 +59,7 @@ type connection struct {
 	backlog backlog
 
 	ids            idSequence
-	dropped        int       // messages for which no gap is named yet
+	dropped        int       // messages for which no gap is reported yet
 	droppedFrom    time.Time // the first of them was published after this
 	publishedAfter time.Time // the last message with QoS 1 was published after about this
 }
@@ -122,8 +122,8 @@ func (s *Session) setReaders(readers []*Reader) error {
 	return nil
 }
 
-// connect opens a connection, and notes what the broker says about the session. wasAway says
-// that the source has had no other meanwhile.
+// connect opens a connection, and notes whether the broker has kept the session. wasAway says
+// that the source has had no other connection meanwhile.
 func (s *Session) connect(ctx context.Context, wasAway bool) error {
 	broker, err := s.sessions.broker(*s.readers[0].Source)
 	if err != nil {
@@ -150,7 +150,7 @@ func (s *Session) connect(ctx context.Context, wasAway bool) error {
 	return nil
 }
 
-// dial asks for the persistent session, and makes do with a clean one if the broker allows no other.
+// dial asks for the persistent session, and falls back to a clean one if the broker allows no other.
 func (s *Session) dial(ctx context.Context, broker *Broker) (*client.Client, error) {
 	c, refusal := broker.dial(ctx, s.record.ClientID, false)
 	if !mayRefuseSession(refusal) {

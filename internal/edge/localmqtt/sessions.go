@@ -18,11 +18,11 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
-// Config is what the sessions need from the agent.
+// Config holds the dependencies that the agent provides to the sessions.
 type Config struct {
-	// Agent tells this agent from all others. The client ids follow from it.
+	// Agent identifies this agent uniquely. The client ids are derived from it.
 	Agent string
-	// Stored is what Save was last given, and Marks has all that were committed.
+	// Stored is the data that was last passed to Save, and Marks holds all committed marks.
 	Stored []byte
 	Marks  *Marks
 	Save   func([]byte) error
@@ -32,7 +32,7 @@ type Config struct {
 	Log         *slog.Logger
 }
 
-// A record is what is stored about a session. It holds no secret.
+// A record is the stored state of a session. It holds no secret.
 type record struct {
 	Key      uint64 `json:"key"` // part of the keys of its marks
 	ClientID string `json:"client_id"`
@@ -46,7 +46,7 @@ type record struct {
 	Retired time.Time `json:"retired,omitzero"`  // since when no source needs it
 }
 
-// An access is the keys of a source that say how to reach its broker.
+// An access holds the configuration keys of a source that say how to reach its broker.
 type access struct {
 	Address      string `json:"address"`
 	Username     string `json:"username,omitempty"`
@@ -119,15 +119,15 @@ func (x *Sessions) broker(source plan.Source) (*Broker, error) {
 	return &Broker{Source: source, Password: password, Roots: roots}, nil
 }
 
-// matchers say which session a source takes, in the order of preference.
+// matchers decide which session is assigned to a source, in the order of preference.
 var matchers = []func(*record, *plan.Source) bool{
 	func(r *record, s *plan.Source) bool { return r.Source == s.Name },
 	func(r *record, s *plan.Source) bool { return s.ClientID != "" },
 	func(r *record, s *plan.Source) bool { return r.Username == s.Username }, // the source was renamed
 }
 
-// Assign returns the session of each source, and disconnects the others, which the brokers keep.
-// Only the sessions of sources that are as in the last call may be running. Call TakeOver on the others.
+// Assign returns the session of each source, and disconnects the other sessions, which the brokers keep. A session may be
+// running only if its source is unchanged since the last call. Call TakeOver on the sessions of all other sources.
 func (x *Sessions) Assign(ctx context.Context, sources []*plan.Source) []*Session {
 	x.stopEnding()
 	assigned := make([]*Session, len(sources))
@@ -189,7 +189,7 @@ func (x *Sessions) addLocked(source *plan.Source, taken []*Session) *Session {
 	return s
 }
 
-// adoptLocked makes a session that of a source. The broker may have the filters that were
+// adoptLocked assigns a session to a source. The broker may have the filters that were
 // subscribed for the source under another address.
 func (x *Sessions) adoptLocked(s *Session, source *plan.Source) {
 	r := &s.record

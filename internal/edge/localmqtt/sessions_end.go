@@ -84,8 +84,8 @@ func (x *Sessions) discard(ctx context.Context, s *Session) error {
 	return nil
 }
 
-// isShared reports whether a source goes on using an unused session under another address. That is
-// taken to be so if the later of the two found a session when it first connected.
+// isShared reports whether a source goes on using an unused session under another address. This is
+// assumed if the later of the two found an existing session when it first connected.
 func (x *Sessions) isShared(s *Session) (bool, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

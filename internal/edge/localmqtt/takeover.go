@@ -8,7 +8,7 @@ import (
 // takeOverWithin bounds TakeOver, for which an edit waits.
 const takeOverWithin = 10 * time.Second
 
-// TakeOver moves a source whose client id an edit has changed from its last session to this one. Call
+// TakeOver moves a source from its last session to this one, after an edit has changed its client id. Call
 // it after Assign, with the arguments of the next Run. For other sources it does nothing.
 //
 // The new session subscribes before the old one unsubscribes, and the old one is then read to its end.
@@ -32,7 +32,7 @@ func (s *Session) TakeOver(ctx context.Context, readers []*Reader, commit Commit
 	if err != nil {
 		s.disconnect(ctx)
 	}
-	if err != nil && !s.record.Began.IsZero() { // otherwise its first connection names the gap
+	if err != nil && !s.record.Began.IsZero() { // otherwise its first connection reports the gap
 		s.nameGap(gapMoved, began, time.Now(), 0)
 	}
 	s.inheritMarks(old)
@@ -64,7 +64,7 @@ func (s *Session) drain(ctx context.Context) error {
 	}
 }
 
-// inheritMarks lets a session know until when its source had another, and whether its devices use QoS 0.
+// inheritMarks copies from the source's old session until when that was connected, and whether the devices use QoS 0.
 func (s *Session) inheritMarks(old *Session) {
 	for _, key := range []func(*record) uint64{(*record).aliveKey, (*record).qos0Key} {
 		if m, known := s.sessions.config.Marks.get(key(&old.record)); known {

@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
-// timeFields are where a message's time is looked for, in any letter case, as in the history.
+// timeFields are the fields that may hold a message's time, in any letter case, as in the history.
 var timeFields = []string{"ts", "time", "timestamp"}
 
 // A timeReader finds the times in the messages of one source.
@@ -86,7 +86,7 @@ func parseLocal(text string, zone *time.Location) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// parse returns the zero time if v is none.
+// parse returns the time that v holds, or the zero time if v is not a time.
 func (r *timeReader) parse(v any, arrived time.Time) time.Time {
 	if t, ok := reading.ParseTime(v); ok {
 		return t
@@ -99,7 +99,7 @@ func (r *timeReader) parse(v any, arrived time.Time) time.Time {
 	if !ok {
 		return time.Time{}
 	}
-	// When summer time ends, the clocks show one hour twice. The arrival tells which it is.
+	// When summer time ends, the clocks show one hour twice. The time of arrival decides which of the two is meant.
 	for _, other := range []time.Time{t.Add(-time.Hour), t.Add(time.Hour)} {
 		sameReading := other.Format(time.DateTime) == t.Format(time.DateTime)
 		if sameReading && arrived.Sub(other).Abs() < arrived.Sub(t).Abs() {

@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
-// This file finds times in messages that are not used, so that the owner hears of them.
+// This file finds unused timestamps in messages, so that the owner can be warned about them.
 
 // dateLike matches a text with a date in digits, or with a year and a time of day.
 var dateLike = regexp.MustCompile(`\d{1,4}[-./]\d{1,2}[-./]\d{2,4}|\d{4}.*\d:\d\d|\d:\d\d.*\d{4}|^\d{8}T\d{4}`)

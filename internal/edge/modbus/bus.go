@@ -94,8 +94,8 @@ func (b *Bus) read(ctx context.Context, q request, s *plan.Source) ([]byte, erro
 	return b.readLocked(ctx, q, s)
 }
 
-// readLocked asks again, and learns to wait longer, if the unit has ignored the request
-// for coming too soon after the last one.
+// readLocked sends a request. If the unit has ignored it because it came too soon after the last one,
+// readLocked repeats it, and learns to wait longer.
 func (b *Bus) readLocked(ctx context.Context, q request, s *plan.Source) ([]byte, error) {
 	hurried := b.mayBeTooSoon(q.unit)
 	data, err := b.ask(ctx, q, s)

@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
-// noScaleFactor is what SunSpec puts into a scale factor that is not implemented.
+// noScaleFactor is SunSpec's value for a scale factor that is not implemented.
 const noScaleFactor = math.MinInt16
 
 // maxScaleFactor bounds SunSpec's scale factors in both directions.

@@ -15,7 +15,7 @@ const (
 	pauseHalfLife   = 10 * time.Minute // noise on the line must not slow it down for good
 )
 
-// pacing spaces the requests of a bus. Some devices are deaf for a while after a connection
+// pacing spaces the requests of a bus. Some devices ignore requests for a while after a connection
 // is made, or after they have answered.
 type pacing struct {
 	connected    time.Time

@@ -15,7 +15,7 @@ import (
 const (
 	restFor     = 10 * time.Second // before a block that the device ignored is read again
 	rejoinEvery = 10 * time.Minute // blocks that were split are tried whole again
-	together    = time.Second      // values that a poll read within this before its end share one time
+	together    = time.Second      // values that a poll read within this time of its end share one timestamp
 	lateAfter   = 3 * time.Second  // of delay, summed over polls, until that is a problem
 )
 
@@ -84,14 +84,14 @@ func (p *Poller) pollInTurn(ctx context.Context) ([]plan.Sample, error) {
 	return samples, nil
 }
 
-// A pollDelay sums up by how much polls have exceeded their interval by more than a quarter. So it
+// A pollDelay sums the time by which polls have exceeded their interval plus a quarter. So it
 // notices one long stall as well as a line that is always too slow, but not a single timeout.
 type pollDelay struct {
 	last time.Time
 	sum  time.Duration
 }
 
-// isLate takes the end of a poll.
+// isLate records the end of a poll, and reports whether polling is too slow.
 func (d *pollDelay) isLate(now time.Time, interval time.Duration) bool {
 	if !d.last.IsZero() {
 		excess := now.Sub(d.last) - interval*5/4
@@ -160,7 +160,7 @@ func (p *Poller) request(b block) request {
 }
 
 // poll reads every block once. It halves a block that the device refuses until the
-// wrong register stands alone, so that its neighbours are still read.
+// wrong register is isolated, so that its neighbours are still read.
 func (p *Poller) poll(ctx context.Context) ([]plan.Sample, error) {
 	if p.rests == nil {
 		p.rests = map[request]time.Time{}
@@ -206,8 +206,8 @@ func (p *Poller) poll(ctx context.Context) ([]plan.Sample, error) {
 	return samples, nil
 }
 
-// shareTime leaves their own times only to the values that a slow poll read early. Events
-// are half as large if their values have one time.
+// shareTime gives the values of a poll one timestamp, except for those that a slow poll read early. Events
+// are half as large if their values share a timestamp.
 func shareTime(samples []plan.Sample) {
 	for i := range samples {
 		if time.Since(samples[i].Time) < together {

@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
-// maxRecent is how many answers a doubled one may come after, and still be recognised.
+// maxRecent is how many recent answers are remembered to recognise a duplicate.
 const maxRecent = 8
 
 // An answer is the data that a request got.
@@ -20,12 +20,12 @@ type answer struct {
 	data []byte
 }
 
-// rtuState tells when to doubt an RTU answer, which does not say which registers it holds.
+// rtuState decides when to doubt an RTU answer, which does not say which registers it holds.
 type rtuState struct {
 	unanswered [256]bool // by unit: a request got no answer, which may still come
 	recent     []answer  // the last maxRecent, oldest first
-	// twins has the answers that equalled a recent one of another request, as those of unused registers do,
-	// and that no other followed. They need not be asked for twice again.
+	// twins holds the answers that equalled a recent answer to another request, as those of unused registers do,
+	// and after which no second answer came. Their requests need not be sent twice again.
 	twins   map[request][]byte
 	latency time.Duration // of the slowest recent answer
 	echoes  bool          // the adapter returned the last request that was answered

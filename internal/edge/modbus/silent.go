@@ -15,7 +15,7 @@ const (
 	// for silent units, and a tenth for the blocks that live units ignore.
 	unitShare  = 5
 	blockShare = 10
-	// longSilent is the number of failed polls in a row from which all units have the same priority.
+	// longSilent is the number of consecutive failed polls at which a unit's priority stops falling.
 	longSilent = 3
 )
 

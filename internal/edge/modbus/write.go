@@ -20,8 +20,8 @@ type Output struct {
 	*plan.Output
 }
 
-// Output returns an output on the bus. It refuses if the bus has other settings than the output's
-// source, because those of a bus can come from the server.
+// Output returns an output on the bus. It fails if the bus's settings differ from those of the output's
+// source, because a bus's settings can come from the server.
 func (b *Bus) Output(o *plan.Output) (Output, error) {
 	if b.source.Protocol != o.Source.Protocol || b.source.Line != o.Source.Line {
 		return Output{}, fmt.Errorf("the configuration's source %s uses %s with another protocol, baud, parity or stop_bits", b.source.Name, o.Source.Target)

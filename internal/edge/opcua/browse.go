@@ -72,7 +72,7 @@ type branch struct {
 }
 
 func (b *browser) run(ctx context.Context) error {
-	var skipped error // a folder that the user may not see costs only itself
+	var skipped error // a folder that the user may not see does not stop the search
 	b.queue = []branch{{node: standardNode(id.ObjectsFolder)}}
 	for len(b.queue) > 0 {
 		parent := b.queue[0]
@@ -153,8 +153,8 @@ func (b *browser) addVariables(ctx context.Context, variables []branch) error {
 	return nil
 }
 
-// commentOutExcess turns the arrays and structures into comments for whose members a
-// configuration has no room.
+// commentOutExcess comments out the arrays and structures whose members do not fit into a
+// configuration.
 func (b *browser) commentOutExcess() {
 	room := plan.MaxPoints - len(b.found)
 	for i := range b.found {

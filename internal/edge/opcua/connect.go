@@ -40,7 +40,7 @@ var modes = map[ua.MessageSecurityMode]string{
 	ua.MessageSecurityModeNone: "none", ua.MessageSecurityModeSign: "sign", ua.MessageSecurityModeSignAndEncrypt: "encrypt",
 }
 
-// policies leaves out the deprecated ones, which rest on SHA-1.
+// policies lists the supported security policies. It leaves out the deprecated ones, which use SHA-1.
 var policies = []string{ua.SecurityPolicyURIBasic256Sha256, ua.SecurityPolicyURIAes128Sha256RsaOaep, ua.SecurityPolicyURIAes256Sha256RsaPss}
 
 // An endpoint is one kind of security that a server offers.
@@ -128,7 +128,7 @@ func fingerprint(der []byte) string {
 	return fmt.Sprintf("%x", sha256.Sum256(der))
 }
 
-// credentials is what it takes to open a session.
+// credentials holds all that is needed to open a session.
 type credentials struct {
 	source   *plan.Source
 	security security

@@ -93,8 +93,8 @@ func (p *point) floor(now time.Time) time.Time {
 	return p.at
 }
 
-// timeOfChange returns when a point got a new value, which must be between its last value
-// and arrived. That is the source timestamp if it fits, or else the server's, or else estimate.
+// timeOfChange returns when a point got a new value, which must be between the time of its last value
+// and arrived. It uses the source timestamp if that fits, or else the server's timestamp, or else estimate.
 func (w *watcher) timeOfChange(p *point, v dataValue, arrived, estimate time.Time) time.Time {
 	earliest := p.floor(arrived).Add(-timeSlack)
 	source, ok := w.session.clock.convert(v.source, arrived)

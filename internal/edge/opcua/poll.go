@@ -114,8 +114,8 @@ func (w *watcher) schedule(p *point, v dataValue, began time.Time) {
 	p.lateness = min(p.lateness+3, 2*tooLate)
 }
 
-// release reports the heartbeats that a subscription has overtaken: it has delivered all
-// its changes up to until. A change since a heartbeat has already removed it.
+// release reports the held heartbeats once the subscription has delivered all its changes up to the
+// time until. A heartbeat that was followed by a change has already been removed.
 func (w *watcher) release(ctx context.Context, until time.Time) error {
 	for _, p := range w.points {
 		for len(p.held) > 0 {

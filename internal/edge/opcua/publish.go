@@ -141,8 +141,8 @@ func (w *watcher) published(ctx context.Context, answer response) error {
 	return w.release(ctx, answer.arrived)
 }
 
-// endPublication warns of each queue that was full, because some servers drop changes from
-// one without setting the overflow bit. A queue that one publication always fills says nothing.
+// endPublication warns of each queue that was full, because some servers drop changes from a full queue
+// without setting the overflow bit. It ignores a queue that a single publication always fills.
 func (w *watcher) endPublication() {
 	for _, p := range w.subscription.points {
 		x := p.item
@@ -188,7 +188,7 @@ func (w *watcher) redeliver(ctx context.Context, r *reader) error {
 	return w.deliver(ctx, m, time.Now())
 }
 
-// refresh has all points read now, because their last change may be among the lost ones.
+// refresh schedules an immediate read of all points, because their last change may be among the lost ones.
 func (w *watcher) refresh() {
 	for _, p := range w.points {
 		p.held, p.due = nil, time.Time{}

@@ -83,7 +83,7 @@ func (p protection) seal(header, body []byte) ([]byte, error) {
 	return append(chunk[:len(header)], encrypted...), nil
 }
 
-// unseal verifies a chunk, and returns what follows its header. It overwrites chunk.
+// unseal verifies a chunk, and returns the bytes after its header. It overwrites chunk.
 func (p protection) unseal(chunk []byte, headerSize int) ([]byte, error) {
 	if p.encrypt {
 		plain, err := p.keys.Decrypt(chunk[headerSize:])

@@ -5,8 +5,8 @@ import "math"
 const (
 	// maxRepublished is how many missing messages are asked for at once.
 	maxRepublished = 100
-	// provenSkips is how many keep-alives in a row must skip a number for that to count as
-	// the server's habit.
+	// provenSkips is how many keep-alives in a row must skip a number before that counts as
+	// the server's normal behaviour.
 	provenSkips = 3
 )
 
@@ -23,7 +23,7 @@ type sequence struct {
 // following returns the number after n, which is never 0.
 func following(n uint32) uint32 { return n%math.MaxUint32 + 1 }
 
-// missing returns the numbers before one that has arrived which have not, oldest first.
+// missing returns the numbers of the messages that should have arrived before number, oldest first.
 // It reports whether there are more than it returns.
 func (s *sequence) missing(number uint32) (wanted []uint32, more bool) {
 	if s.next == 0 || number == 0 {

@@ -16,7 +16,7 @@ const (
 	maxValue = 64 << 10
 	// maxReferences is how many references of one node are read.
 	maxReferences = 10_000
-	// maxBrowseBytes is how much is read of the answers about one node.
+	// maxBrowseBytes limits the total size of the answers that are read about one node.
 	maxBrowseBytes = 4 << 20
 )
 
@@ -138,7 +138,7 @@ func (s *session) browse(ctx context.Context, node *ua.NodeID, kind uint32, dire
 		if err != nil || len(next) == 0 {
 			break
 		}
-		// A server has few continuation points, so one that is not used up is released.
+		// A server has few continuation points, so an unfinished one is released.
 		release := len(all) >= maxReferences || pages == maxReferences || size > maxBrowseBytes
 		request := &ua.BrowseNextRequest{ContinuationPoints: [][]byte{next}, ReleaseContinuationPoints: release}
 		r, err = s.call(ctx, request, id.BrowseNextResponse_Encoding_DefaultBinary)

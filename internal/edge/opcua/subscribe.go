@@ -45,7 +45,7 @@ func (s *subscription) resumed() {
 	s.sequence.resumed()
 }
 
-// subscribe has the server monitor the points that it can, and asks for their changes.
+// subscribe asks the server to monitor the points that it can, and to publish their changes.
 func (w *watcher) subscribe(ctx context.Context) error {
 	now := time.Now()
 	var ready []*point
@@ -148,7 +148,7 @@ func (w *watcher) createItems(ctx context.Context, points []*point) error {
 	queue = max(queue, 3*s.samplesPerPublication(w.source.Interval))
 	request := &ua.CreateMonitoredItemsRequest{SubscriptionID: s.id, TimestampsToReturn: ua.TimestampsToReturnBoth}
 	for _, p := range points {
-		w.lastHandle++ // never reused, so that what an old item has queued is ignored
+		w.lastHandle++ // never reused, so that the queued changes of an old item are ignored
 		request.ItemsToCreate = append(request.ItemsToCreate, &ua.MonitoredItemCreateRequest{
 			ItemToMonitor:  attributeOf(p.node, ua.AttributeIDValue),
 			MonitoringMode: ua.MonitoringModeReporting,
@@ -181,7 +181,7 @@ func (w *watcher) createItems(ctx context.Context, points []*point) error {
 		}
 		p.item, s.points[x.handle] = x, p
 		if x.queue < s.samplesPerPublication(x.sampling) {
-			lossy = append(lossy, p) // polling sees more than this queue would keep
+			lossy = append(lossy, p) // polling sees more changes than this queue would keep
 			continue
 		}
 		p.monitorAfter, p.due = time.Time{}, now.Add(w.source.Heartbeat)

@@ -258,7 +258,7 @@ func (t *typeCache) inherit(ctx context.Context, d *definition) error {
 	return nil
 }
 
-// fieldType returns how a field is encoded. One that allows subtypes says its own type.
+// fieldType returns how a field is encoded. A field that allows subtypes carries its own type.
 func (t *typeCache) fieldType(ctx context.Context, typeID *ua.NodeID, subtypes bool, depth int) (*dataType, error) {
 	key := fmt.Sprint("field ", subtypes, " ", typeID)
 	if known := t.byID[key]; known != nil {

@@ -118,7 +118,7 @@ func (s *Server) disconnect(w *watcher) {
 	w.session.close()
 }
 
-// resumed forgets what may have changed while there was no connection.
+// resumed discards the state that may have changed while there was no connection.
 func (w *watcher) resumed() {
 	w.resumes++
 	w.nextCheck = time.Time{}
@@ -131,7 +131,7 @@ func (w *watcher) resumed() {
 	}
 }
 
-// step does what is due, and then waits for notifications or until more is due.
+// step does the work that is due, and then waits for notifications or until more work is due.
 func (w *watcher) step(ctx context.Context) error {
 	if !time.Now().Before(w.nextCheck) {
 		if err := w.check(ctx); err != nil {
@@ -174,8 +174,8 @@ func (w *watcher) check(ctx context.Context) error {
 	return nil
 }
 
-// repeatWarnings reports the problems that last. A source shows one warning, so they are
-// joined, and they give way to a recent warning of lost changes.
+// repeatWarnings reports the ongoing problems. A source shows one warning, so they are
+// joined. A recent warning of lost changes takes precedence over them.
 func (w *watcher) repeatWarnings(state ua.ServerState) {
 	var all []string
 	if state != ua.ServerStateRunning {

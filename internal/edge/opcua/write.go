@@ -29,8 +29,8 @@ var refusals = []ua.StatusCode{
 	ua.StatusBadServiceUnsupported, ua.StatusBadSecurityModeInsufficient, ua.StatusBadTooManyOperations,
 }
 
-// An Output is a node that may be written. It has a session of its own, because the server
-// chooses the security and the user of those that read. That session is never resumed.
+// An Output is a node that may be written. It has a session of its own, because the KeepMQ server
+// chooses the security and the user of the sessions that read. Its session is never resumed.
 type Output struct {
 	*plan.Output
 	session *session
@@ -192,7 +192,7 @@ func (o *Output) send(ctx context.Context, request *ua.WriteRequest) error {
 	return nil
 }
 
-// typed returns a raw value as the Go type with a name, which holds it.
+// typed converts a raw value to the named Go type, which must be able to hold it.
 func typed(name string, raw any) any {
 	signed, _ := raw.(int64)
 	unsigned, _ := raw.(uint64)

@@ -28,7 +28,7 @@ const (
 	attemptBurst = 5
 )
 
-// Hash returns what is stored of a password.
+// Hash returns the stored form of a password.
 func Hash(password secret.String) ([]byte, error) {
 	if utf8.RuneCountInString(password.Reveal()) < minPassword {
 		return nil, errs.E(errs.Invalid, "the password needs at least %d characters", minPassword)

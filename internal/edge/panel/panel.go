@@ -20,7 +20,7 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/link"
 )
 
-// A Config is what a Panel needs. All fields are required.
+// A Config holds the settings and dependencies of a Panel. All fields are required.
 type Config struct {
 	Address     string
 	Certificate tls.Certificate

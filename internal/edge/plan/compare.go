@@ -6,7 +6,7 @@ import "reflect"
 func (s *Source) Equal(other *Source) bool { return reflect.DeepEqual(s, other) }
 
 // Untouched returns the points that an earlier version of an MQTT source read and recorded in
-// the same way. It has their indexes in old by their indexes in s.
+// the same way. It maps their indexes in s to their indexes in old.
 func (s *Source) Untouched(old *Source) map[int]int {
 	untouched := map[int]int{}
 	if s.Address != old.Address || s.Channel("") != old.Channel("") || s.TimeField != old.TimeField || s.TimeZone != old.TimeZone {

@@ -14,7 +14,7 @@ import (
 const maxMarkers = 16
 
 // Markers are the raw values with which a machine says that it has no value, as they
-// were written. An empty list, unlike none, turns the defaults off.
+// were written. An empty list turns the defaults off, but a missing list does not.
 type Markers []string
 
 // UnmarshalYAML implements yaml.Unmarshaler. It takes one marker, or a list.

@@ -9,8 +9,8 @@ import (
 
 const clientIDKey = "client_id"
 
-// WithoutClientIDs returns a valid configuration without the key client_id, and whether it had one. An
-// older agent that takes an agent's folder back would refuse the whole configuration for it, and read nothing.
+// WithoutClientIDs returns a valid configuration without the key client_id, and whether it had one. After a
+// downgrade, an older agent would refuse the whole configuration because of that key, and read nothing.
 func WithoutClientIDs(text string) (string, bool) {
 	var document yaml.Node
 	if !strings.Contains(text, clientIDKey) || yaml.Unmarshal([]byte(Clean(text)), &document) != nil {

@@ -31,7 +31,7 @@ func (s *Source) checkNoOPCUAKeys(m *mistakes) {
 	}
 }
 
-// checkFingerprint is apart from checkOPCUA, because discovery connects without one.
+// checkFingerprint is separate from checkOPCUA, because discovery connects without a fingerprint.
 func (s *Source) checkFingerprint(m *mistakes) {
 	digest, err := hex.DecodeString(s.Fingerprint)
 	if s.Security != "none" && (err != nil || len(digest) != sha256.Size) {

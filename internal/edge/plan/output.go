@@ -65,8 +65,8 @@ func (o *Output) Range() (lowest, highest string) {
 	return formatExact(o.min), formatExact(o.max)
 }
 
-// Raw returns what the machine must hold for a value in JSON: a bool, an int64, a uint64 or a
-// float64, as in a Sample. It refuses every value that reading would not give back as it is.
+// Raw converts a value in JSON to the raw value that the machine must hold: a bool, an int64, a uint64 or a
+// float64, as in a Sample. It refuses every value that would not be read back unchanged.
 func (o *Output) Raw(value string) (any, error) {
 	if o.Point.IsBool() {
 		if value != "true" && value != "false" {
@@ -81,7 +81,7 @@ func (o *Output) Raw(value string) (any, error) {
 	if exact.Cmp(o.min) < 0 || exact.Cmp(o.max) > 0 {
 		return nil, fmt.Errorf("%s takes %s to %s, not %s", o.Name, formatExact(o.min), formatExact(o.max), value)
 	}
-	// The type holds both bounds, and so all that is between them.
+	// The type holds both bounds, and so every value between them.
 	raw := o.unscale(exact)
 	if o.Point.Float() {
 		nearest := o.nearestFloat(raw)

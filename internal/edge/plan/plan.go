@@ -91,7 +91,7 @@ func (m *mistakes) decode(text string, v any, ifEmpty string) bool {
 
 var indent = regexp.MustCompile(`(?m)^ *\t[ \t]*`)
 
-// Clean undoes what editors do to a file: byte order marks, CRLF and indenting with tabs.
+// Clean removes the artefacts of editors from a file: byte order marks, CRLF and indenting with tabs.
 func Clean(text string) string {
 	text = strings.ReplaceAll(string(textfile.Text([]byte(text))), "\r\n", "\n")
 	return indent.ReplaceAllStringFunc(text, func(s string) string { return strings.ReplaceAll(s, "\t", "  ") })
@@ -125,7 +125,7 @@ func reword(message string) string {
 	return message
 }
 
-// reserved are the sources that the agent has of its own.
+// reserved are the names of the agent's built-in sources.
 var reserved = []string{"cpu", "load", "memory", "disk", "diskio", "network", "temperature", "dropped"}
 
 func (p *Plan) check(m *mistakes) {
@@ -160,8 +160,8 @@ func (p *Plan) check(m *mistakes) {
 	}
 }
 
-// checkChannels refuses a point whose channel another source has, as hall.1 with watts
-// and hall with 1.watts. owners has the source of each channel so far.
+// checkChannels refuses a point whose channel name another source uses, such as source hall.1 with point watts
+// and source hall with point 1.watts. owners has the source of each channel so far.
 func (s *Source) checkChannels(m *mistakes, owners map[string]string) {
 	for _, p := range s.Points {
 		channel := s.Channel(p.Name)
@@ -173,7 +173,7 @@ func (s *Source) checkChannels(m *mistakes, owners map[string]string) {
 	}
 }
 
-// mistakes collects what is wrong, each with the source and point it is about.
+// mistakes collects validation errors, each with the source and point it is about.
 type mistakes struct {
 	where    string
 	list     []string
@@ -197,7 +197,7 @@ func (m *mistakes) add(format string, a ...any) {
 
 func (m *mistakes) err() error { return m.errOf("the configuration") }
 
-// errOf returns the mistakes as those of what is named, or nil.
+// errOf returns the mistakes as one error about name, or nil if there are none.
 func (m *mistakes) errOf(name string) error {
 	if m.list == nil {
 		return nil
@@ -209,7 +209,7 @@ func (m *mistakes) errOf(name string) error {
 	return errs.E(errs.Invalid, "%s is not valid: %s", name, text)
 }
 
-// choice sets *v to the choice that it names in any case, or to the first if it is empty.
+// choice sets *v to the choice that it matches, ignoring case, or to the first choice if it is empty.
 func (m *mistakes) choice(key string, v *string, choices ...string) {
 	i := slices.IndexFunc(choices, func(c string) bool { return *v == "" || strings.EqualFold(c, *v) })
 	if i < 0 {

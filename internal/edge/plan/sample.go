@@ -8,7 +8,7 @@ import (
 // WholeSource is the Point of a Sample that holds only a Warning about its source.
 const WholeSource = -1
 
-// A Sample is what a driver read for one point.
+// A Sample is a driver's reading of one point.
 type Sample struct {
 	// Point is the point's index in the source.
 	Point int
@@ -37,7 +37,7 @@ type Sample struct {
 // times, oldest first. An empty report says that the source is reachable.
 type Report func([]Sample)
 
-// A Finding is something that a driver discovered it can read.
+// A Finding is a readable value that a driver has discovered.
 type Finding struct {
 	Name  string // any text
 	Keys  string // where it is, in YAML, as in "holding: 12"

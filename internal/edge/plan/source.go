@@ -182,7 +182,7 @@ func (s *Source) check(m *mistakes) {
 	within(m, "timeout", s.Timeout, 10*time.Millisecond, longest)
 }
 
-// checkPoints also replaces each point that has a count or flags by that many, up to room in all.
+// checkPoints checks the points, and expands each that has a count or flags into several, up to room points in total.
 func (s *Source) checkPoints(m *mistakes, room int) {
 	if s.Protocol == OPCUA {
 		s.checkFingerprint(m)

@@ -28,8 +28,8 @@ const (
 // nodeTypes are the types of a writable OPC UA node.
 var nodeTypes = []string{"bool", "int8", "uint8", "int16", "uint16", "int32", "uint32", "int64", "uint64", "float32", "float64"}
 
-// Writable is a checked list of the points that commands may write to. It is complete in
-// itself, so that no configuration from the server can change what a name in it means.
+// Writable is a checked list of the points that commands may write to. It is self-contained,
+// so that no configuration from the server can change the meaning of a name in it.
 type Writable struct {
 	MaxAge  time.Duration // of a command, when it is written
 	Settle  time.Duration // how long a machine may take to show a new value
@@ -192,7 +192,7 @@ func (x writablePoint) check(m *mistakes, s *Source) Output {
 	return o
 }
 
-// checkRegister wants the type and the order stated. Reading back cannot show that they are wrong.
+// checkRegister requires an explicit type and order, because reading back cannot show that they are wrong.
 func (x writablePoint) checkRegister(m *mistakes, o *Output) {
 	p := &o.Point
 	numberTypes := slices.DeleteFunc(slices.Clone(registerTypes), func(t string) bool { return t == "bool" || t == "string" })

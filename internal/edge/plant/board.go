@@ -50,7 +50,7 @@ type point struct {
 // localPort is the part of a network error that differs with each attempt.
 var localPort = regexp.MustCompile(`\S+:\d+->`)
 
-// run reads the source, and starts over after a rest when it fails.
+// run reads the source, and starts over after a pause when it fails.
 func (b *board) run(ctx context.Context) {
 	retry := sleep.Backoff{Min: leastRest, Max: mostRest}
 	for ctx.Err() == nil {
@@ -80,7 +80,7 @@ func (b *board) place() string {
 	return b.source.Address
 }
 
-// An update is what one report leads to, once the board's mutex is released.
+// An update holds the effects of one report, which are applied once the board's mutex is released.
 type update struct {
 	now    time.Time
 	events rounds
@@ -168,8 +168,8 @@ func (b *board) take(u *update, x plan.Sample) {
 	}
 }
 
-// interrupt notes a gap in a channel, so that its next value is recorded whatever the
-// deadband. A gap in the point's own channel is one in all members.
+// interrupt notes a gap in a channel, so that its next value is recorded regardless of the
+// deadband. A gap in the point's own channel applies to all members.
 func (p *point) interrupt(c *channel) {
 	c.kept = nil
 	if c == &p.own {

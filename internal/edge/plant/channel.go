@@ -78,8 +78,8 @@ func checkText(p *plan.Point, text string) (shown, fault string) {
 	return shown, ""
 }
 
-// show makes a sample the channel's latest value, unless it is late. One that has only a
-// fault leaves the last value in view.
+// show makes a sample the channel's latest value, unless it is late. After a sample that has only a
+// fault, the last value is still shown.
 func (c *channel) show(x plan.Sample, now time.Time) {
 	late := !x.Time.IsZero() && x.Time.Before(c.keptAt) && !x.Time.Equal(c.given)
 	if late || x.Value == nil && x.Fault != "" {
@@ -109,8 +109,8 @@ func (c *channel) record(p *plan.Point, heartbeat time.Duration, x plan.Sample, 
 	return f, true
 }
 
-// timeOf returns the time of a sample. Values that would share one are set apart, since the
-// history keeps a value only once at one time, and so would lose the last of 1, 0 and 1.
+// timeOf returns the time of a sample. Values with the same time get distinct times, because the
+// history keeps a value only once for each time, and so would lose the last of 1, 0 and 1.
 func (c *channel) timeOf(x plan.Sample, now time.Time) time.Time {
 	if !x.Time.IsZero() {
 		if x.Time.Equal(c.given) {

@@ -34,8 +34,8 @@ type search struct {
 	draft            draft
 }
 
-// Discover looks for things to read, and returns a configuration for them. It shares the
-// plant's Modbus lines. If ctx ends first, it returns what it has found until then.
+// Discover searches for readable values, and returns a configuration for them. It shares the
+// plant's Modbus lines. If ctx ends first, it returns the values that it has found until then.
 func (p *Plant) Discover(ctx context.Context, q link.EdgeSearch, files Files) (string, error) {
 	units, err := parseRange("units", cmp.Or(q.Units, "1"), 255)
 	if err != nil {

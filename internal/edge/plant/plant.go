@@ -22,7 +22,7 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
-// Files is what sources need from the agent's folder.
+// Files gives sources access to the files in the agent's folder.
 type Files struct {
 	Secret   func(name string) ([]byte, error)
 	Identity func() (tls.Certificate, error) // for OPC UA
@@ -174,7 +174,7 @@ func (p *Plant) Starting() bool {
 	return slices.ContainsFunc(p.boards, func(b *board) bool { return b.health() == starting })
 }
 
-// Problems returns what cannot be read. Each failing source gets its share of the list.
+// Problems returns the sources and points that cannot be read. Each failing source gets its share of the list.
 func (p *Plant) Problems() (all []link.EdgeProblem) {
 	var each [][]link.EdgeProblem
 	for _, b := range p.boards {

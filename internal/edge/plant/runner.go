@@ -83,7 +83,7 @@ func (r *Runner) shareBuses(p *Plant) {
 	r.buses = p.buses
 }
 
-// startSubscribers starts the MQTT sources among the fresh boards. Each goes on where its last version has stopped.
+// startSubscribers starts the MQTT sources among the fresh boards. Each resumes where its last version has stopped.
 func (r *Runner) startSubscribers(ctx context.Context, fresh, ended []*board) {
 	subscribers := withProtocol(r.boards, true)
 	var sources []*plan.Source
@@ -136,7 +136,7 @@ func stopBoards(boards []*board) {
 	stopping.Wait()
 }
 
-// sameAs reports whether a running board does what b would.
+// sameAs reports whether a running board is equivalent to b.
 func (b *board) sameAs(running *board) bool {
 	if b.standby == nil || running.standby == nil {
 		return b.standby == running.standby && b.source.Equal(&running.source)
@@ -144,8 +144,8 @@ func (b *board) sameAs(running *board) bool {
 	return b.source.Equal(&running.source) && b.standby.source.Equal(&running.standby.source)
 }
 
-// useNames moves the board's members to the channels of another configuration. A member goes if
-// that has given its name to a point, or has no room for it.
+// useNames moves the board's members to the channels of another configuration. A member is removed if
+// that configuration has given its name to a point, or has no room for it.
 func (b *board) useNames(names *channelNames) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -49,8 +49,8 @@ func (p *Plant) addStandby(fallback *Plant) (hidden []*board) {
 	return hidden
 }
 
-// successorOf returns the MQTT source that takes the place of an old one: that with its name, or else a
-// new one with its way to the broker. It returns nil if there is none.
+// successorOf returns the MQTT source that replaces an old one: the source with the same name, or else a
+// new source that reaches the broker in the same way. It returns nil if there is none.
 func (p *Plant) successorOf(old *plan.Source, fallback *Plant) *board {
 	candidates := withProtocol(p.boards, true)
 	for _, b := range candidates {

@@ -36,7 +36,7 @@ func (b *board) subscribe(ctx context.Context, session *localmqtt.Session, commi
 // longestRest returns how long the board may wait at most after an error.
 func (b *board) longestRest(err error) time.Duration {
 	code := errs.CodeOf(err)
-	refused := code == errs.Unauthenticated || code == errs.Denied // haste would only fill the broker's log
+	refused := code == errs.Unauthenticated || code == errs.Denied // fast retries would only fill the broker's log
 	if b.source.MQTT() && !refused {
 		return reconnectWithin
 	}

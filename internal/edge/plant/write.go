@@ -25,7 +25,7 @@ type Write struct {
 	Settle time.Duration // how long the machine may take to show it
 }
 
-// A Result is what became of a Write.
+// A Result is the outcome of a Write.
 type Result struct {
 	Outcome         string // link.Written, Refused, Mismatch or Unknown
 	Err             error  // nil only with link.Written
@@ -38,8 +38,8 @@ type output interface {
 	Read(context.Context) (any, error)
 }
 
-// Write writes a value at most once, and reads it back. Of the plant it uses only a Modbus line
-// that is open anyway, since many devices and all serial ports allow one client.
+// Write writes a value at most once, and reads it back. It uses the plant only to share a Modbus line
+// that is already open, since many devices and all serial ports allow only one client.
 func (p *Plant) Write(ctx context.Context, files Files, w Write) Result {
 	var result Result
 	panicked := guarded(func() error {

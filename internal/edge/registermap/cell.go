@@ -206,7 +206,7 @@ var (
 	accent    = regexp.MustCompile(`\p{Mn}`)
 )
 
-// pointName makes a name of a label, or returns "" if it has no Latin letters.
+// pointName converts a label to a point name, or returns "" if the label has no Latin letters.
 func pointName(label string) string {
 	name := umlauts.Replace(norm.NFC.String(label))
 	name = accent.ReplaceAllString(norm.NFKD.String(name), "")

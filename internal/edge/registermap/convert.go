@@ -37,7 +37,7 @@ var (
 	factorInText = regexp.MustCompile(`(?:\bx|[×*/]) ?10+\b|\b0[.,]0*1(?:\D|$)`)
 )
 
-// A converter makes points of the rows of a sheet.
+// A converter turns the rows of a sheet into points.
 type converter struct {
 	sheet     *sheet
 	hex       bool // the column of the addresses is hexadecimal
@@ -173,7 +173,7 @@ func (c *converter) chooseScaling(option string) error {
 	return nil
 }
 
-// locate returns where a row is on the wire.
+// locate returns the Modbus table and the wire address of a row.
 func (c *converter) locate(r row) (table plan.Table, a address, err error) {
 	a, err = parseAddress(r.cells[addressField], c.hex)
 	if err != nil {
@@ -373,7 +373,7 @@ func (c *converter) scaleKey(cell, implied string, table plan.Table) (string, er
 	return "scale: " + formatNumber(factor), nil
 }
 
-// factorOf returns what to multiply a raw value by.
+// factorOf returns the factor by which a raw value is multiplied.
 func (c *converter) factorOf(cell string) (*big.Rat, error) {
 	one := big.NewRat(1, 1)
 	if cell == "" {

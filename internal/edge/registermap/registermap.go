@@ -23,7 +23,7 @@ const (
 	maxRows = 5000
 )
 
-// Options are what a register map does not say. The type is also a schema of the REST API.
+// Options supply the settings that a register map does not state. The type is also a schema of the REST API.
 type Options struct {
 	Address   string `json:"address" maxLength:"300" doc:"Of the source, as in modbus://192.168.1.10 or /dev/ttyUSB0."`
 	Name      string `json:"name,omitempty" maxLength:"36" doc:"Of the source. Default: meter."`
@@ -128,7 +128,7 @@ func (c *converter) write(head string) (Result, error) {
 	return r, err
 }
 
-// checkPoint returns what the agent would say about one point.
+// checkPoint returns the error that the agent would report for one point.
 func checkPoint(head, keys string) error {
 	if keys == "" {
 		return nil

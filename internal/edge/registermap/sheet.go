@@ -14,7 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/textfile"
 )
 
-// A field is what a column means.
+// A field is the meaning of a column.
 type field int
 
 const (
@@ -72,7 +72,7 @@ type row struct {
 	extra bool // it has more cells than the header
 }
 
-// label returns what people call the row.
+// label returns the row's human-readable name.
 func (r row) label() string {
 	return cmp.Or(r.cells[nameField], r.cells[descriptionField], r.cells[addressField])
 }
@@ -184,7 +184,7 @@ func (s *sheet) readRows(h header, r *textfile.CSVReader) error {
 	return nil
 }
 
-// cleanCell returns a cell as one line, or "" for what tables put into an empty one.
+// cleanCell returns a cell as one line, or "" for a placeholder that marks an empty cell.
 func cleanCell(cell string) string {
 	cell = safetext.JoinLines(strings.TrimPrefix(strings.TrimSpace(width.Fold.String(cell)), "'"))
 	if slices.Contains([]string{"-", "--", "---", "–", "—", "/", "n/a", "na", "none"}, strings.ToLower(cell)) {

@@ -23,7 +23,7 @@ const (
 
 var (
 	namePattern = regexp.MustCompile(`^[A-Za-z_]\w{0,39}$`)
-	// plainPattern matches what is one scalar anywhere in YAML, also inside { } and [ ].
+	// plainPattern matches a text that is one scalar anywhere in YAML, also inside { } and [ ].
 	plainPattern = regexp.MustCompile(`^[-+.]?\w[\w.+-]*$`)
 	linePattern  = regexp.MustCompile(`(: |\| )line \d+`)
 )
@@ -40,7 +40,7 @@ func CheckVariable(name, value string) error {
 	return nil
 }
 
-// A Device is what a template is rendered for. Its values have passed CheckVariable.
+// A Device is the input for rendering a template. Its values have passed CheckVariable.
 type Device struct {
 	Type, ID string
 	Values   map[string]string
@@ -98,7 +98,7 @@ func (t *Template) Fill(d Device) ([]string, error) {
 }
 
 // checkCase refuses a device that would get the default of "unit" although it has a value
-// for "Unit", as a spreadsheet's title easily makes it.
+// for "Unit". That easily happens with the column titles of a spreadsheet.
 func (t *Template) checkCase(d Device) error {
 	for _, name := range t.names {
 		if _, has := d.Values[name]; has {

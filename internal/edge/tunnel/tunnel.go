@@ -49,7 +49,7 @@ func NewCertificate(addresses ...net.IP) (tls.Certificate, error) {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, err
 }
 
-// secure runs TLS on c, and trusts the certificate peer alone.
+// secure runs TLS on c, and trusts only the certificate in peer.
 func secure(ctx context.Context, c net.Conn, side func(net.Conn, *tls.Config) *tls.Conn, own tls.Certificate, peer []byte) (*tls.Conn, error) {
 	leaf, err := x509.ParseCertificate(peer)
 	if err != nil {
@@ -59,7 +59,7 @@ func secure(ctx context.Context, c net.Conn, side func(net.Conn, *tls.Config) *t
 	pool.AddCert(leaf)
 	t := side(c, &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{own}, ServerName: name,
 		RootCAs: pool, ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert, SessionTicketsDisabled: true,
-		// Timers enforce the time limit. A wrong clock may be what the user came to fix.
+		// Timers enforce the time limit, because the user may be connecting to fix a wrong clock.
 		Time: func() time.Time { return leaf.NotBefore }})
 	ctx, cancel := context.WithTimeout(ctx, connectWithin)
 	defer cancel()

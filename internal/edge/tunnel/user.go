@@ -55,7 +55,7 @@ func (e *Entrance) Dial() (net.Conn, error) {
 }
 
 // Forward connects everyone who connects to ln with the target, until the tunnel or
-// ctx ends. It tells failed of each connection that it could not make.
+// ctx ends. It calls failed for each connection that it could not make.
 func (e *Entrance) Forward(ctx context.Context, ln *Port, failed func(error)) {
 	var all sync.WaitGroup
 	defer all.Wait()

@@ -29,7 +29,7 @@ const (
 	maxStarts      = 3 // of a version on trial
 )
 
-// A Config says what is updated.
+// A Config describes the program that is updated.
 type Config struct {
 	Dir      string   // for versions and their state
 	Artifact string   // the name of the program's artifact
@@ -47,7 +47,7 @@ type state struct {
 	Current   tuf.Target // zero: the installed program
 	Trial     tuf.Target // zero: none
 	Starts    int        // of Trial
-	Failure   report     // that the server has not heard yet
+	Failure   report     // that has not been reported to the server yet
 }
 
 type report struct {
@@ -105,7 +105,7 @@ func Boot(c Config) (*Updater, error) {
 // load starts the version on trial, else the current one. It returns if neither starts.
 func (u *Updater) load() {
 	s := &u.state
-	if s.Installed != u.Version { // what an operator installs by hand wins
+	if s.Installed != u.Version { // a version that an operator installs by hand takes precedence
 		s.Installed, s.Current, s.Trial = u.Version, tuf.Target{}, tuf.Target{}
 	}
 	if s.Trial.Version != "" {
@@ -149,7 +149,7 @@ func (u *Updater) exec(program string, env ...string) error {
 // Restart replaces the process by the installed program. Stop the agent first.
 func (u *Updater) Restart() error { return u.exec(u.loader) }
 
-// reject gives a version up, and remembers why for the server.
+// reject abandons a version, and stores the reason for the server.
 func (u *Updater) reject(version string, why error) error {
 	u.Log.Warn("an update failed", "version", version, "err", why)
 	u.state.Trial, u.state.Failure = tuf.Target{}, report{version, "failure", why.Error()}

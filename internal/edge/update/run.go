@@ -31,7 +31,7 @@ const (
 	maxAnswer = 4 << 20
 )
 
-// unfit is a fault of a version or of this device, which waiting will not cure.
+// unfit is a permanent fault of a version or of this device, so a retry does not help.
 type unfit struct{ error }
 
 // Connected notes that the agent has reached the broker.
@@ -93,7 +93,7 @@ func (u *Updater) check(ctx context.Context, s *session) (restart bool, err erro
 	return err == nil, err
 }
 
-// confess reports a failure until the server has heard it.
+// confess reports a failure until the server has received it.
 func (u *Updater) confess(ctx context.Context, s *session) error {
 	if u.state.Failure.Version == "" {
 		return nil
@@ -183,7 +183,7 @@ func (u *Updater) try(ctx context.Context, program string) error {
 
 // prune deletes all versions and partial downloads but those of the current one and of keep.
 func (u *Updater) prune(keep tuf.Target) {
-	entries, _ := os.ReadDir(u.Dir) // what is left goes next time
+	entries, _ := os.ReadDir(u.Dir) // leftovers are deleted next time
 	for _, e := range entries {
 		rest, ours := strings.CutPrefix(e.Name(), "keepmq-")
 		if digest, _, _ := strings.Cut(rest, "."); ours && digest != keep.SHA256 && digest != u.state.Current.SHA256 {
