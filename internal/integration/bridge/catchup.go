@@ -21,14 +21,14 @@ import (
 //  2. It sends the local retained messages that the other broker may lack.
 //  3. It fetches the other broker's: with MQTT 5 by a sync, and with 3.1.1 by subscribing again.
 //
-// Mosquitto does the last two at once, so that a topic which goes both ways swaps its old and its new value.
-// Here the other broker has the local change before it is asked.
+// Mosquitto does the last two steps at once, so that a topic which goes both ways swaps its old and its new value.
+// Here the other broker gets the local change before its own messages are fetched.
 
 const (
 	backlogPoll = 100 * time.Millisecond
 	// maxQuietRounds bounds the wait for the end of the incoming backlog, in units of quietTime.
 	maxQuietRounds = 20
-	// maxInterrupted is how many syncs or resends in a row may coincide with the end of the bridge's connection before one is left out.
+	// maxInterrupted is how many syncs or resends in a row may coincide with the end of the bridge's connection before one is skipped.
 	maxInterrupted = 5
 	// shortLink is the age below which the end of a link may be due to its resend.
 	shortLink = 10 * time.Second
@@ -125,7 +125,7 @@ func (r *run) missedTopics(ctx context.Context, l *link) (batches [][]string, er
 	return batches, nil
 }
 
-// errResendEnds is for a broker that disconnects whoever sends a message that it does not take.
+// errResendEnds is for a broker that disconnects a client which sends a message that it does not accept.
 var errResendEnds = errs.E(errs.Unavailable, "the connection ends whenever it is sent the retained messages")
 
 // resendOrWarn raises an alert if resend fails. The bridge's other messages go on.

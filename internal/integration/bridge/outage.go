@@ -8,15 +8,15 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 )
 
-// DownAfter is how long a bridge must be down before its organisation is told.
+// DownAfter is how long a bridge must be down before its organisation is notified.
 const DownAfter = time.Minute
 
-// outageCheck is how often a bridge's state is looked at. A connection counts once it has lasted that long,
-// so that a bridge which is thrown out after each connect is down too.
+// outageCheck is how often a bridge's state is checked. A connection counts once it has lasted that long,
+// so that a bridge which is disconnected after each connect is down too.
 const outageCheck = 5 * time.Second
 
-// watchOutages tells the organisation once of each outage, and of its end, until stopped is closed.
-// What could not be told is tried again at the next check.
+// watchOutages notifies the organisation once of each outage, and of its end, until stopped is closed.
+// A failed notification is retried at the next check.
 func (r *run) watchOutages(ctx context.Context, stopped <-chan struct{}) {
 	tick := time.NewTicker(outageCheck)
 	defer tick.Stop()
@@ -45,7 +45,7 @@ func (r *run) watchOutages(ctx context.Context, stopped <-chan struct{}) {
 	}
 }
 
-// told reports whether the organisation could be told, and logs err if not.
+// told reports whether the organisation was notified, and logs err if not.
 func (r *run) told(ctx context.Context, err error) bool {
 	if err != nil && ctx.Err() == nil {
 		r.cfg.Log.Warn("bridge: cannot update its alert", "org", string(r.b.Org), "bridge", r.b.Name, "err", err)

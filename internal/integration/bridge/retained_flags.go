@@ -11,7 +11,7 @@ import (
 )
 
 // A flagRestorer is for a broker that sets the retain flag only in answer to a SUBSCRIBE, as plain MQTT 3.1.1
-// has it. It takes every message on a topic that is known to be retained there as a change of that message.
+// specifies. It treats every message on a topic that is known to be retained there as a change of the retained message.
 type flagRestorer struct {
 	retained map[uint64]bool // by local topic
 }
@@ -57,7 +57,7 @@ type expectedBurst struct {
 // burstDelay is how long a broker may take to begin a replay, besides two round trips.
 const burstDelay = 2 * time.Second
 
-// expectBurst has the next message tell the receiver that a replay begins.
+// expectBurst arranges for the next message to tell the receiver that a replay begins.
 func (f *flow) expectBurst(roundTrip time.Duration) {
 	f.burst.Store(&expectedBurst{roundTrip: roundTrip, until: time.Now().Add(burstDelay + 2*roundTrip)})
 }

@@ -64,7 +64,7 @@ func (r retainedReader) close(ctx context.Context) {
 }
 
 // list calls each for the retained messages that match a filter, perhaps several times, and reports whether
-// they were all.
+// the list was complete.
 //
 // It subscribes with QoS 0, which bypasses Mosquitto's queue. Mosquitto still drops the rest of the list
 // once the network falls max_queued_messages behind. To notice that, the same SUBSCRIBE asks once more for

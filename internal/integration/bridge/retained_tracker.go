@@ -33,7 +33,7 @@ func newTracker() *tracker {
 	return &tracker{turn: make(chan struct{}, 1), echoes: map[uint64]uint64{}}
 }
 
-// swap goes on recording in next, or stops if that is nil. It returns what was recorded so far.
+// swap continues recording in next, or stops if next is nil. It returns the topics that were recorded so far.
 func (t *tracker) swap(next map[uint64]bool) map[uint64]bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -70,7 +70,7 @@ func (t *tracker) count() int {
 	return len(t.changed)
 }
 
-// awaitQuiet waits until the bridge brings no further topics, or for half a minute. What is on its way
+// awaitQuiet waits until the bridge brings no further topics, or for half a minute. Messages in flight
 // would otherwise be delivered twice.
 func (t *tracker) awaitQuiet(ctx context.Context) {
 	for range 30 {

@@ -39,7 +39,7 @@ type Comparison struct {
 	Copied    int // by this sync
 	Unseen    int // how many more the other broker's statistics count; an estimate
 	Examples  []Difference
-	Error     string // why the figures may not be the whole truth
+	Error     string // why the figures may be incomplete
 }
 
 // A Difference is a topic of the other broker whose message is missing or different here.
@@ -140,7 +140,7 @@ func (r *run) withdrawWarning(ctx context.Context) {
 	}
 }
 
-// awaitConnected waits for the bridge's own sessions, which bring what changes during a sync.
+// awaitConnected waits for the bridge's own sessions, which deliver the changes during a sync.
 func (r *run) awaitConnected(ctx context.Context) error {
 	for {
 		switch s := r.state.get(); s.Status {
@@ -179,7 +179,7 @@ func (r *run) syncRetained(ctx context.Context, sent time.Time) (Comparison, err
 	if !retains(near) {
 		return Comparison{}, errs.E(errs.Invalid, "this organisation keeps no retained messages; use one with the profile plain")
 	}
-	watcher.Go(func() { // who is locked out here reads no more there
+	watcher.Go(func() { // a bridge that loses access to this server stops reading from the other broker
 		<-near.Done()
 		cancel()
 	})

@@ -59,7 +59,7 @@ type syncer struct {
 
 	listed   map[string]*listedMessage // by local topic
 	listSize int
-	changed  map[uint64]bool // what the tracker has recorded before the copying; nil until then
+	changed  map[uint64]bool // the topics that the tracker has recorded before the copying; nil until then
 	result   Comparison
 }
 
@@ -88,7 +88,7 @@ func (s *syncer) sync(ctx context.Context) (Comparison, error) {
 	return s.result, ctx.Err()
 }
 
-// list reads what the incoming routes match at the other broker, and reports whether that was all.
+// list reads the retained messages that the incoming routes match at the other broker, and reports whether the list is complete.
 func (s *syncer) list(ctx context.Context) (bool, error) {
 	all := true
 	for _, sub := range s.in.subscriptions() {
@@ -121,7 +121,7 @@ func (s *syncer) add(name string, entry *listedMessage) {
 	}
 }
 
-// lookBeyondRoutes finds out what a bridge for # leaves behind: topics that start with $, and those that its
+// lookBeyondRoutes finds out which topics a bridge for # misses: those that start with $, and those that its
 // user may not read. MQTT cannot list either, and the broker may refuse both questions.
 func (s *syncer) lookBeyondRoutes(ctx context.Context) {
 	if !slices.ContainsFunc(s.in.routes, func(r route) bool { return r.filter.String() == "#" }) {
@@ -149,7 +149,7 @@ func (s *syncer) lookBeyondRoutes(ctx context.Context) {
 	s.result.Unseen = max(total-len(s.listed), 0)
 }
 
-// compare holds the list against this server's retained messages.
+// compare compares the list with this server's retained messages.
 func (s *syncer) compare(ctx context.Context) error {
 	s.result.OnlyHere = 0
 	for _, entry := range s.listed {
@@ -203,7 +203,7 @@ func (s *syncer) wanted() []string {
 	return names
 }
 
-// copyWanted copies what the bridge does not bring by itself, and compares again.
+// copyWanted copies the messages that the bridge does not deliver by itself, and compares again.
 func (s *syncer) copyWanted(ctx context.Context) error {
 	s.run.tracker.awaitQuiet(ctx)
 	s.changed = s.run.tracker.swap(map[uint64]bool{})

@@ -1,7 +1,7 @@
 // Package forwarding keeps the actions and connectors of Watson's API, and runs them as routes.
 //
-// An action is a request that is made when a rule tells that its condition holds. A connector
-// brings events of devices, and states, to the destinations of a service: a webhook, CouchDB, Kafka or
+// An action is a request that is made when a rule reports that its condition holds. A connector
+// delivers events of devices, and states, to the destinations of a service: a webhook, CouchDB, Kafka or
 // PostgreSQL. Package delivery has their queues, retries and failed messages.
 package forwarding
 
@@ -18,14 +18,14 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A Config is what a Service works with. All fields are required except Guard and Now.
+// A Config holds the dependencies of a Service. All fields are required except Guard and Now.
 type Config struct {
 	DB       store.DB
 	Devices  *devices.Service // decides who may do what
 	Runner   *delivery.Runner
 	Ring     *keyring.Ring
 	Web      *safehttp.Client
-	CheckURL func(string) error // refuses HTTPS addresses that are not asked
+	CheckURL func(string) error // refuses HTTPS addresses that must not be called
 	Guard    webhook.Guard      // says where Kafka and PostgreSQL may be
 	Log      *slog.Logger
 	Now      func() time.Time // nil: time.Now
@@ -44,8 +44,8 @@ func New(c Config) *Service {
 	return s
 }
 
-// now returns the time as precisely as it is stored.
+// now returns the current time, truncated to the precision of the store.
 func (s *Service) now() time.Time { return s.Now().UTC().Truncate(time.Microsecond) }
 
-// outage is what callers see when the store fails.
+// outage is the error that callers see when the store fails.
 const outage errs.Outage = "actions and connectors are unavailable now; try again"

@@ -40,8 +40,8 @@ type planner interface {
 	plan([]message) iter.Seq2[httpsend.Request, error]
 }
 
-// A catalog presents what is enabled as jobs. An action, or a connector that uses HTTPS, is one job with its
-// own ID. A connector to Kafka or PostgreSQL has one for each destination, because each commits its own position.
+// A catalog presents the enabled actions and connectors as jobs. An action, or a connector that uses HTTPS, is one job with its
+// own ID. A connector to Kafka or PostgreSQL has a job for each destination, because each commits its own position.
 type catalog struct{ *Service }
 
 // Versions implements delivery.Catalog.
@@ -105,7 +105,7 @@ func (c catalog) Load(ctx context.Context, key delivery.Key) (*delivery.Job, err
 	return job, nil
 }
 
-// Ends are how the actions and connectors in one process reach their services. The fields are as in Config.
+// Ends holds the dependencies with which the actions and connectors in one process reach their services. The fields are as in Config.
 type Ends struct {
 	Web   *safehttp.Client
 	Guard webhook.Guard
@@ -188,7 +188,7 @@ func (s *Service) State(ctx context.Context, org auth.OrgID, id string) State {
 }
 
 func (s *Service) addState(ctx context.Context, key delivery.Key, state *State) {
-	status, _ := s.Runner.Status(ctx, key) // it has what does not need a failed store
+	status, _ := s.Runner.Status(ctx, key) // the fields that do not need the failed store are still set
 	tally := httpsend.Tally{Taken: status.Delivered, Refused: status.Rejected, Refusal: status.Rejection}
 	if status.Tally != nil {
 		tally = *status.Tally

@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
-// Resources declares the life cycle of what this package keeps.
+// Resources declares the life cycle of the data that this package stores.
 var Resources = []resource.Resource{{
 	Name:    "Watson's actions and connectors",
 	Routes:  "watson/actions watson/historianconnectors watson/s2s",
@@ -60,7 +60,7 @@ func (s *Service) setConnectorDisabled(ctx context.Context, a iam.Actor, org aut
 	return s.toggle(ctx, a, org, id, &x, func() { x.Enabled = !disabled })
 }
 
-// toggle is update without its checks, since what would be refused today must be stoppable too.
+// toggle is update without its checks, because a definition that would be refused today must be stoppable too.
 func (s *Service) toggle(ctx context.Context, a iam.Actor, org auth.OrgID, id string, r record, change func()) error {
 	return s.change(ctx, a, org, "update", r, func(ctx context.Context, tx work) error {
 		if err := read(ctx, tx, id, r); err != nil {

@@ -66,7 +66,7 @@ func (r *Remote) checkTransactional(s *Service) error {
 	return route.CheckHosts(s.Guard, config.URL)
 }
 
-// checkTransactional checks what a connector to Kafka or PostgreSQL has besides the others.
+// checkTransactional checks the settings that only a connector to Kafka or PostgreSQL has.
 func (c *Connector) checkTransactional() error {
 	if len(c.Destinations) > maxTransactional {
 		return errs.E(errs.Exhausted, "a connector of the type %s can have %d destinations", c.Kind, maxTransactional)
@@ -166,7 +166,7 @@ func (e Ends) transactionalJob(key delivery.Key, c *Connector) (*delivery.Job, e
 	return job, nil
 }
 
-// A selector applies the rules of one destination. The first that takes a message decides.
+// A selector applies the rules of one destination. The first rule that matches a message decides.
 type selector struct {
 	rules       []Rule
 	columns     []Column                // none for Kafka

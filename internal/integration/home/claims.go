@@ -65,7 +65,7 @@ func (k *Keeper) checkName(ctx context.Context, t profile.HomeTopic, m *engine.M
 	})
 }
 
-// checkOthers calls check for the metadata that other users than m's sender retain below base, until it fails.
+// checkOthers calls check for the metadata that users other than m's sender retain below base, until check fails.
 func (k *Keeper) checkOthers(ctx context.Context, base string, m *engine.Message, check func(id string, payload []byte) error) error {
 	filter, err := topic.ParseFilter(base + "#")
 	if err != nil {
@@ -85,7 +85,7 @@ func (k *Keeper) checkOthers(ctx context.Context, base string, m *engine.Message
 	return nil
 }
 
-// claimsOf returns the topics that the metadata on kind/id take for their device.
+// claimsOf returns the topics that the metadata on kind/id claim for their device.
 func claimsOf(kind, id string, payload []byte) []string {
 	if kind == "announce" {
 		topics, err := profile.AnnouncedTopics(payload, id)

@@ -13,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// ownersLife is how long the owners of a home's roots are cached. Admitted metadata end that at once,
+// ownersLife is how long the owners of a home's roots are cached. Admitted metadata invalidate the cache at once,
 // so it only bounds how long a restore or another leader's changes go unnoticed.
 const ownersLife = 10 * time.Second
 

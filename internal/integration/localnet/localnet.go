@@ -22,7 +22,7 @@ import (
 
 const maxNetworks = 100
 
-// outage is what callers see when the store fails.
+// outage is the error that callers see when the store fails.
 const outage errs.Outage = "the local networks cannot be read or changed now; try again"
 
 var errInFile = errs.E(errs.Conflict, "the server's configuration decides which networks are allowed; change routes.allow there, or remove it")
@@ -47,7 +47,7 @@ func (l *List) Guard() webhook.Guard {
 	}}
 }
 
-// A Config is what a Service works with. All fields are required.
+// A Config holds the dependencies of a Service. All fields are required.
 type Config struct {
 	DB     store.DB
 	People *people.Service
@@ -56,7 +56,7 @@ type Config struct {
 	Changed func(context.Context)
 }
 
-// A Service stores the allowed ranges, and has the List follow them. It is safe for concurrent use.
+// A Service stores the allowed ranges, and keeps the List up to date. It is safe for concurrent use.
 type Service struct {
 	cfg     Config
 	loading sync.Mutex // held during Load, so that the List ends up with the latest ranges
@@ -129,7 +129,7 @@ func (s *Service) Status(ctx context.Context, a iam.Actor) (Status, error) {
 	return status, nil
 }
 
-// Allow opens an address or a range to every organisation. That takes the same proof as taking the installation's keys.
+// Allow opens an address or a range to every organisation. It requires the same authorisation as taking the installation's keys.
 func (s *Service) Allow(ctx context.Context, a iam.Actor, text string) error {
 	if err := s.cfg.People.MayTakeKeys(ctx, a); err != nil {
 		return err
@@ -159,7 +159,7 @@ func (s *Service) Allow(ctx context.Context, a iam.Actor, text string) error {
 	})
 }
 
-// Withdraw closes a stored range again, also if those of the configuration hide it. Routes to it stop, and their messages wait.
+// Withdraw closes a stored range again, even if the configuration's ranges override it. Routes to it stop, and their messages wait.
 func (s *Service) Withdraw(ctx context.Context, a iam.Actor, network string) error {
 	if err := a.MayAdminister(); err != nil {
 		return err

@@ -75,5 +75,5 @@ func RemedyFor(guard webhook.Guard, addr netip.Addr) string {
 	return remedy + `. The line is routes: {allow: ["` + single.String() + `"]}`
 }
 
-// Page is where the console has the allowed networks.
+// Page is the console page that lists the allowed networks.
 const Page = "Server > Local networks"

@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Resources declares the life cycle of what this package keeps.
+// Resources declares the life cycle of the data that this package stores.
 var Resources = []resource.Resource{{
 	Name:     "local network",
 	Subject:  "routes",
@@ -20,7 +20,7 @@ var Resources = []resource.Resource{{
 	NoExport: resource.OfServer,
 }}
 
-// Ways returns how containment closes a network. What was reached through it needs a review.
+// Ways returns how containment closes a network. The systems that were reached through it need a review.
 func (s *Service) Ways() containment.Ways {
 	isStored := func(ctx context.Context, tx *store.Tx, _ auth.OrgID, network string) (bool, error) {
 		return store.Value[bool](ctx, tx, `SELECT EXISTS (SELECT 1 FROM local_network WHERE network = $1)`, network)

@@ -30,7 +30,7 @@ type Listener struct {
 	Certificate, Key string // the server's files; empty without TLS
 }
 
-// tlsOptions are what a listener says about its port and about certificates.
+// tlsOptions are a listener's settings for its port and for certificates.
 type tlsOptions struct {
 	port, certificate, key  string
 	caFile, caPath, crlFile string
@@ -122,8 +122,8 @@ func (i *Import) requireCertificates(views []view) {
 	}
 }
 
-// takeUnlisted reports whether certificates that no file lists can have the rules for every
-// user, because those are what they have on the listener of v.
+// takeUnlisted reports whether certificates that no file lists can get the rules for every
+// user. They can if those rules are the ones that they have on the listener of v.
 func (i *Import) takeUnlisted(v view, views []view) bool {
 	allOpen := !slices.ContainsFunc(views, func(o view) bool { return !o.open && len(o.Users) > 0 })
 	switch {

@@ -11,8 +11,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Accept lets a route go on that waits because a table, a column or its position has disappeared. With resend,
-// a route that has lost its position also sends those of its latest messages again that the table is not known to have.
+// Accept resumes a route that waits because a table, a column or its position has disappeared. With resend, a route
+// that has lost its position also sends its latest messages again, unless the table is known to have them.
 func (s *Service) Accept(ctx context.Context, a iam.Actor, org auth.OrgID, name string, resend bool) error {
 	c, err := s.permit(ctx, a, org, rbac.BridgeWrite)
 	if err != nil {

@@ -105,7 +105,7 @@ func (s *Service) planOf(ctx context.Context, r *record) (*plan, error) {
 	return p, p.setRevisions(r.Earlier)
 }
 
-// Ends are what the routes in one process read from and write to. The fields are as in Config.
+// Ends holds the dependencies through which the routes in one process read and write. The fields are as in Config.
 type Ends struct {
 	Engine  engine.Engine
 	Guard   webhook.Guard
@@ -139,7 +139,7 @@ func (e Ends) attach(job *delivery.Job, key delivery.Key, owner auth.Principal, 
 	job.Connect = job.Kind.ForPartitions(config)
 }
 
-// Dialer returns what makes the connections of routes. It checks the address that a name has resolved to.
+// Dialer returns the dial function for the connections of routes. It checks the address that a name has resolved to.
 func Dialer(guard webhook.Guard) func(ctx context.Context, network, address string) (net.Conn, error) {
 	dialer := guard.Dialer(dialTimeout)
 	return func(ctx context.Context, network, address string) (net.Conn, error) {

@@ -21,7 +21,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Create makes a route with the rights of a. It has every message that is published after Create returns.
+// Create makes a route with the actor's rights. The route gets every message that is published after Create returns.
 func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, name string, spec Spec) (Route, error) {
 	c, err := s.permit(ctx, a, org, rbac.BridgeWrite)
 	if err != nil {
@@ -55,7 +55,7 @@ func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 
 func now() time.Time { return time.Now().UTC().Truncate(time.Microsecond) }
 
-// Update changes a route, which keeps its backlog and has the rights of a from then on.
+// Update changes a route, which keeps its backlog and has the actor's rights from then on.
 func (s *Service) Update(ctx context.Context, a iam.Actor, org auth.OrgID, name string, change Change) (Route, error) {
 	c, r, err := s.own(ctx, a, org, name)
 	if err != nil {
@@ -100,7 +100,7 @@ func (s *Service) plansOf(ctx context.Context, r *record, change Change) (before
 	return before, after, err
 }
 
-// own returns a route that a may change.
+// own returns a route that the actor may change.
 func (s *Service) own(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (caller, *record, error) {
 	c, err := s.permit(ctx, a, org, rbac.BridgeWrite)
 	if err != nil {
@@ -175,7 +175,7 @@ func (r *remote) sameServer(other *remote) bool {
 	return a.URL.Scheme == b.URL.Scheme && a.URL.Host == b.URL.Host && a.URL.RawQuery == b.URL.RawQuery && samePath && sameOptions
 }
 
-// authorise checks that a may have a route with this plan, and returns the rights that it would have.
+// authorise checks that the actor may have a route with this plan, and returns the rights that the route would have.
 func (s *Service) authorise(ctx context.Context, a iam.Actor, org auth.OrgID, p *plan) (*rights, error) {
 	if a.MayStandBehind() != nil {
 		return nil, errs.E(errs.Denied, "an application that acts on your behalf cannot create or change routes; do it yourself")
@@ -239,7 +239,7 @@ func warnings(p *plan, r *rights) []string {
 	return []string{"No device type has events on these topics, so {device} and {type} may have no value. See: keepmq manual guides/routes"}
 }
 
-// detail is what the audit log keeps of a definition.
+// detail returns the parts of a definition that the audit log keeps.
 func (r *record) detail() map[string]any {
 	detail := map[string]any{"from": r.Spec.From, "to": r.Spec.To}
 	options := r.Spec.Options
@@ -259,7 +259,7 @@ func (r *record) detail() map[string]any {
 	return detail
 }
 
-// change runs fn in a transaction with the organisation's routes, and waits until the workers have followed.
+// change runs fn in a transaction with the organisation's routes, and waits until the workers have applied the change.
 func (s *Service) change(ctx context.Context, c caller, fn func(context.Context, *store.Tx, []*record) error) error {
 	ctx = store.ForOrg(ctx, string(c.org))
 	err := s.cfg.DB.Update(ctx, func(tx *store.Tx) error {

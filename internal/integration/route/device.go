@@ -46,7 +46,7 @@ func (s *Service) prepareKeys(ctx context.Context, st *stage) (err error) {
 	return err
 }
 
-// deviceInKey reads a Kafka record's key as ID, TYPE:ID or TYPE/ID. A route writes the topic there if it knows no device.
+// deviceInKey reads a Kafka record's key as ID, TYPE:ID or TYPE/ID. A route writes the topic as the key if it knows no device.
 // A MAC address or a URN has colons too, so a key is split only after a type, or if the topic is made of both parts.
 func (s *stage) deviceInKey(key, topic string) (typ, id string) {
 	if key == topic {

@@ -15,7 +15,7 @@ import (
 
 // This file says what an edit does to a route's backlog. The command, the console and diff all show these sentences.
 
-// An edit is a change of a route, with the backlog that it meets.
+// An edit is a change of a route, together with the route's present backlog.
 type edit struct {
 	name            string
 	before, after   Spec
@@ -101,7 +101,7 @@ func (e edit) effects() []string {
 	return all
 }
 
-// onRecords is for a route from Kafka, which cannot count what it has yet to read.
+// onRecords is for a route from Kafka, which cannot count its unread records.
 func (e edit) onRecords() []string {
 	switch {
 	case !e.stalled:

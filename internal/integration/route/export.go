@@ -41,7 +41,7 @@ type definition struct {
 	Networks      []netip.Prefix // that an administrator has allowed; the route restarts when they change
 }
 
-// terms are all that a stage needs from control's database.
+// terms hold all the data that a stage needs from control's database.
 type terms struct {
 	Number  uint64     // from 1; rises with each change
 	Grant   *auth.Spec // it has no Common, which only devices have

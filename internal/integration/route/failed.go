@@ -14,7 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Failed returns a page of a route's failed messages, oldest first, without those that a may not receive.
+// Failed returns a page of a route's failed messages, oldest first, without those that the actor may not receive.
 // next is the value of after for the following page, or 0 if there is none.
 func (s *Service) Failed(
 	ctx context.Context, a iam.Actor, org auth.OrgID, name string, after int64, limit int,
@@ -32,7 +32,7 @@ func (s *Service) Failed(
 		return nil, 0, err
 	}
 	inbound := e.record != nil && strings.Contains(e.route.From, "://")
-	if inbound { // a record is no device's until it has a topic
+	if inbound { // a record belongs to no device until it has a topic
 		if err := s.mayReadRecords(ctx, c, e.record); err != nil {
 			return nil, 0, err
 		}
@@ -67,7 +67,7 @@ func (s *Service) mayReadRecords(ctx context.Context, c caller, r *record) error
 	return s.cfg.Access.May(ctx, c.actor, c.org, rbac.CommandReceive, rbac.WholeOrg)
 }
 
-// Retry has the route try its failed messages again, as it is defined now: the one with this id, or all if it
+// Retry makes the route try its failed messages again, with its present definition: the message with this id, or all if id
 // is empty. It returns their number. A route that waits after an error tries again at once.
 func (s *Service) Retry(ctx context.Context, a iam.Actor, org auth.OrgID, name, id string) (int64, error) {
 	return s.changeFailed(ctx, a, org, name, id, "route.retry", s.cfg.Runner.Retry)

@@ -13,7 +13,7 @@ import (
 )
 
 // CheckHosts refuses a URL whose hosts include an IP address that routes may not connect to, or a Unix socket
-// other than those given. What a name resolves to is checked at each connection.
+// other than those given. The address to which a name resolves is checked at each connection.
 func CheckHosts(guard webhook.Guard, u *url.URL, sockets ...string) error {
 	addresses := append(u.Query()["broker"], u.Host)
 	if slices.Contains(postgres.Kind.Schemes, u.Scheme) {

@@ -16,7 +16,7 @@ import (
 const (
 	hopProperty = "keepmq-route"
 	maxHops     = 4
-	// fromServer is the value of one more such property, on what began as a message of the server itself.
+	// fromServer is the value of an additional such property, on a message that the server itself first published.
 	fromServer = "server"
 )
 

@@ -14,7 +14,7 @@ import (
 // routeUses are the permissions that decide what a route carries.
 var routeUses = rbac.Of(rbac.BridgeWrite, rbac.EventReceive, rbac.CommandReceive, rbac.MonitorReceive, rbac.EventPublish, rbac.CommandPublish)
 
-// ownerProblem returns how the owner of a route has lapsed and what helps, or "".
+// ownerProblem describes why the owner of a route is no longer valid and how to fix that, or returns "".
 func (s *Service) ownerProblem(ctx context.Context, r *record) (string, error) {
 	const remedy = "take the route over with keepmq route set"
 	ctx = iam.ForOrg(ctx, r.key.Org)
@@ -39,7 +39,7 @@ func (r *record) ownerHasEnded(ctx context.Context, tx *store.Tx) (bool, error) 
 	return records.JoinedAfter(ctx, tx, r.key.Org, r.Owner.Principal, r.Updated)
 }
 
-// Belongings returns how the routes of a leaver are listed, handed over and ended.
+// Belongings returns how the routes of a member who leaves are listed, handed over and ended.
 func (s *Service) Belongings() *access.Handler {
 	return &access.Handler{
 		Read: rbac.Of(rbac.BridgeRead), Write: rbac.Of(rbac.BridgeWrite), Lasting: true,
@@ -70,7 +70,7 @@ func listOwned(ctx context.Context, tx *store.Tx, org auth.OrgID, owners access.
 	return owned, nil
 }
 
-// readToChange returns a route that tx is about to change, and has its workers follow.
+// readToChange returns a route that tx is about to change, and arranges for its workers to apply the change.
 func (s *Service) readToChange(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (*record, error) {
 	all, err := readRecords(ctx, tx, org)
 	if err != nil {

@@ -32,7 +32,7 @@ type Sample struct {
 	Payload []byte
 }
 
-// A Trial is what a route would do with a message.
+// A Trial describes how a route would handle a message.
 type Trial struct {
 	Input delivery.Input
 	delivery.Outcome
@@ -111,7 +111,7 @@ func (x *Sample) input(s *stage) (delivery.Input, error) {
 	return in, nil
 }
 
-// tryLive tries a stage on the next messages that a may receive.
+// tryLive tries a stage on the next messages that the actor may receive.
 func (s *Service) tryLive(ctx context.Context, a iam.Actor, stage *stage) ([]Trial, error) {
 	org, filter := stage.org, stage.plan.filter
 	viewer, err := s.rightsOf(ctx, a, org)
@@ -141,7 +141,7 @@ func (s *Service) tryLive(ctx context.Context, a iam.Actor, stage *stage) ([]Tri
 	return trials, nil
 }
 
-// collect returns the first few trials. Messages that are left out do not end the wait for one that is not.
+// collect returns the first few trials. It keeps waiting for a message that passes, even after others were left out.
 func collect(ctx context.Context, stage *stage, arrived <-chan delivery.Input) (trials []Trial) {
 	timeout := time.NewTimer(PreviewWait)
 	defer timeout.Stop()

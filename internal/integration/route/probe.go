@@ -44,7 +44,7 @@ func (s *Service) ProbeChange(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	if err != nil {
 		return "", err
 	}
-	// The test does not know what the route has used, and would promise to create a table that has disappeared.
+	// The test does not know which parts the route has used, and would promise to create a table that has disappeared.
 	status, _ := s.cfg.Runner.Status(ctx, r.key) // it has the state even if a store fails
 	if len(status.Changed) > 0 && p.place() == before.place() {
 		return "", errs.E(errs.Invalid, "the connection works, but the route would go on waiting: %s", status.Error)

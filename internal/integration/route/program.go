@@ -82,7 +82,7 @@ func (p program) runOn(m *destination.Message, decoded []byte, undecodable error
 }
 
 // documentIn returns the JSON in a payload, or else its text. Binary data and broken JSON may well have the field
-// that an expression asks for, so they are unreadable rather than without it.
+// that an expression asks for, so they count as unreadable, and not as lacking the field.
 func documentIn(payload []byte) any {
 	payload = bytes.TrimPrefix(payload, []byte("\uFEFF"))
 	payload = bytes.TrimRight(payload, "\x00") // which ends a string in C

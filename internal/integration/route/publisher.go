@@ -17,14 +17,14 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
-// idProperty is the user property by which a subscriber can tell a repeat.
+// idProperty is the user property by which a subscriber can recognise a duplicate.
 const idProperty = "keepmq-id"
 
 // topicKind has the batch sizes of a publisher.
 var topicKind = destination.Kind{Name: "topic", BatchMessages: 500, BatchBytes: 1 << 20}
 
-// A publisher is the destination of a route to a topic. It is opened again after an error, and remembers
-// what it has published of the failed batch: one subscriber's full queue must not flood the others with repeats.
+// A publisher is the destination of a route to a topic. It is opened again after an error, and remembers which messages
+// of the failed batch it has published: one subscriber's full queue must not flood the others with duplicates.
 type publisher struct {
 	engine    engine.Engine
 	org       auth.OrgID
@@ -35,8 +35,8 @@ type publisher struct {
 	earlier     map[string]int // how many messages of that millisecond each topic has had
 }
 
-// timeOf returns the time that a message keeps. Those of one topic and millisecond get rising nanoseconds,
-// or the history would take equal readings in them for repeats.
+// timeOf returns the time that a message keeps. Messages with the same topic and millisecond get rising nanoseconds,
+// or the history would mistake equal readings in them for duplicates.
 func (p *publisher) timeOf(m *destination.Message) time.Time {
 	if millisecond := m.Time.UnixMilli(); p.earlier == nil || millisecond != p.millisecond {
 		p.millisecond = millisecond

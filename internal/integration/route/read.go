@@ -17,7 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A caller is somebody who may work with routes. Who is limited to groups sees only their own.
+// A caller is somebody who may work with routes. A caller who is limited to groups sees only their own routes.
 type caller struct {
 	actor   iam.Actor
 	org     auth.OrgID
@@ -100,7 +100,7 @@ func (s *Service) find(ctx context.Context, c caller, name string) (entry, error
 	return all[i], nil
 }
 
-// withStatus returns the route with its state. A store that cannot tell the lag shows as the route's last error.
+// withStatus returns the route with its state. If a store cannot report the lag, that shows as the route's last error.
 func (s *Service) withStatus(ctx context.Context, c caller, e entry) Route {
 	status, err := s.cfg.Runner.Status(ctx, e.key)
 	if status.Detail != "" && s.mayReadRecords(ctx, c, e.record) == nil {
@@ -111,7 +111,7 @@ func (s *Service) withStatus(ctx context.Context, c caller, e entry) Route {
 		status.Error = errs.Message(err)
 	}
 	if e.record != nil { // a route without messages has not yet noticed that its owner has lapsed
-		problem, _ := s.ownerProblem(ctx, e.record) // if the store fails, the runner's word stands
+		problem, _ := s.ownerProblem(ctx, e.record) // if the store fails, the runner's status is used
 		if problem != "" {
 			status.State, status.Error = delivery.Denied, problem
 		}

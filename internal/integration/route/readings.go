@@ -26,7 +26,7 @@ func (p *plan) needsDecoders(table *mapping.Table) bool {
 	return p.needsReadings() && p.hasUntransformed() && hasPreset(table)
 }
 
-// decoded is what the decoder of a preset has made of a message.
+// decoded is the result of a preset's decoder for one message.
 type decoded struct {
 	events []mapper.Event
 	loss   reading.Problem
@@ -44,7 +44,7 @@ func (s *stage) decode(in *delivery.Input, facts topicFacts) (decoded, bool) {
 	return decoded{events, s.viewer.Loss()}, mapped
 }
 
-// withDecoded adds the readings that a decoder has found. Their device may be another than the topic suggests.
+// withDecoded adds the readings that a decoder has found. Their device may differ from the one that the topic suggests.
 func (s *stage) withDecoded(m destination.Message, d decoded) delivery.Outcome {
 	if len(d.events) == 0 && d.loss.Lost > 0 {
 		return delivery.Outcome{Verdict: delivery.Reject, Reason: d.loss.Text}
@@ -67,8 +67,8 @@ func (s *stage) withDecoded(m destination.Message, d decoded) delivery.Outcome {
 	return delivery.Outcome{Message: m, LostValues: lost}
 }
 
-// timeOfEvent returns the time that a device has given the last reading of a message, or else that of its arrival.
-// What a transformation makes of the message has that time, unless it states another.
+// timeOfEvent returns the time that a device has given the last reading of a message, or else the time of its arrival.
+// The result of a transformation has that time, unless it states another.
 func (s *stage) timeOfEvent(arrived time.Time, document []byte, d decoded, facts topicFacts) time.Time {
 	message := reading.Message{Name: "value", Format: facts.match.Format, Payload: document, Arrived: arrived}
 	if mapped := s.rights.table.Of(facts.match.Type); mapped != nil {

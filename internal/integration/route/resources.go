@@ -5,7 +5,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
-// Resources declares the life cycle of what this package keeps.
+// Resources declares the life cycle of the data that this package stores.
 var Resources = []resource.Resource{{
 	Name:    "route",
 	Subject: "routes",

@@ -11,8 +11,8 @@ import (
 )
 
 // This file keeps an edit from discarding the backlog. A route remembers its earlier conditions and transformations while
-// messages from their time may wait. Such a message first gets the present ones, so a repair reaches it. If those leave
-// it out or fail, it goes as it would have gone without the edit.
+// messages from their time may wait. The present ones are tried first on such a message, so that a repair applies to it. If they
+// leave it out or fail, the message is handled as it would have been without the edit.
 
 // The values of Change.Backlog, besides the empty default.
 const (
@@ -23,7 +23,7 @@ const (
 // maxRevisions bounds the expressions that one waiting message may cost.
 const maxRevisions = 100
 
-// A revision is what a route did with messages before an edit. It is stored.
+// A revision records how a route handled messages before an edit. It is stored.
 type revision struct {
 	Until     int64  `json:"until"` // when the edit was made, in Unix milliseconds
 	Where     string `json:"where,omitempty"`
@@ -70,7 +70,7 @@ func (p *plan) setRevisions(all []revision) (err error) {
 	return nil
 }
 
-// revisionsOf returns those since a message arrived, oldest first. One that is retried passes the route as it is now.
+// revisionsOf returns the revisions since a message arrived, oldest first. A retried message uses only the present definition.
 func (p *plan) revisionsOf(in *delivery.Input) []revision {
 	if len(p.earlier) == 0 || in.IsRetried() {
 		return nil

@@ -15,11 +15,11 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// rights are what somebody may do with an organisation's messages at one moment.
+// rights describe the access that somebody has to an organisation's messages at one moment.
 type rights struct {
 	who   auth.Principal
 	table *mapping.Table
-	// grant is what they would have over MQTT. It is nil for who is limited to some devices of an
+	// grant holds the rights that they would have over MQTT. It is nil for somebody who is limited to some devices of an
 	// organisation with free topics: they may receive the events of those devices, and publish nothing.
 	grant   *auth.Grant
 	devices access.DeviceSet
@@ -60,7 +60,7 @@ func (s *Service) ownerRights(ctx context.Context, route *record, p *plan) (*rig
 	return r, outage.Wrap(err)
 }
 
-// rightsFor returns the rights of a, if they are enough for a route with this plan.
+// rightsFor returns the actor's rights, if they are enough for a route with this plan.
 func (s *Service) rightsFor(ctx context.Context, a iam.Actor, org auth.OrgID, p *plan) (*rights, error) {
 	if err := s.cfg.Access.May(ctx, a, org, rbac.BridgeWrite, rbac.SomeDevices); err != nil {
 		return nil, err
@@ -139,7 +139,7 @@ func (r *rights) receives(name topic.Name) bool {
 	return ok && r.devices.Has(match.Type+":"+match.Device)
 }
 
-// predates reports whether a message has waited while its device's id passed to one within these rights.
+// predates reports whether a message arrived before its device's id passed to a device within these rights.
 func (r *rights) predates(name topic.Name, arrived time.Time) bool {
 	if r.grant != nil {
 		return r.grant.Predates(name, arrived.UnixMilli())
@@ -151,7 +151,7 @@ func (r *rights) predates(name topic.Name, arrived time.Time) bool {
 // receivesFrom reports whether a message that may be received may also be one of the device TYPE:ID.
 func (r *rights) receivesFrom(device string) bool { return r.grant != nil || r.devices.Has(device) }
 
-// payload returns what may be seen of a message that may be received.
+// payload returns the visible part of a message that may be received.
 func (r *rights) payload(from auth.Principal, name topic.Name, payload []byte) []byte {
 	if r.grant == nil {
 		return payload

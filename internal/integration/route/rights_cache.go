@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// rightsReuse is how long a route uses its owner's rights again while nothing is audited. Reading them costs
-// more than a small batch. Rights that end by the clock, without a change, therefore last this much longer.
+// rightsReuse is how long a route caches its owner's rights while no change is audited. Reading them costs
+// more than a small batch. Rights that expire without a change therefore last this much longer.
 const rightsReuse = 500 * time.Millisecond
 
 // A rightsCache has the last rights of one route's owner.
@@ -30,7 +30,7 @@ func (s *Service) newRightsCache(r *record, p *plan) *rightsCache {
 	return &rightsCache{changes: s.audited.Load, read: read}
 }
 
-// get is Service.ownerRights. It keeps no refusal.
+// get is Service.ownerRights with a cache. A refusal is not cached.
 func (c *rightsCache) get(ctx context.Context) (*rights, error) {
 	c.mu.Lock()
 	last := c.cached

@@ -30,10 +30,10 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
-// outage is what callers see when the store fails.
+// outage is the error that callers see when the store fails.
 const outage errs.Outage = "routes are unavailable now; try again"
 
-// A Config is what a Service works with. All fields are required except Guard and Sockets.
+// A Config holds the dependencies of a Service. All fields are required except Guard and Sockets.
 type Config struct {
 	DB        store.DB
 	Ring      *keyring.Ring
@@ -45,9 +45,9 @@ type Config struct {
 	Limits func(context.Context, auth.OrgID) (quota.Limits, error)
 	// Viewer returns the decoders of an organisation's presets, which know what devices have announced.
 	Viewer func(context.Context, auth.OrgID, *mapping.Table) (*mapper.Viewer, error)
-	// Meanings returns what the device types state about their channels.
+	// Meanings returns the meanings that the device types declare for their channels.
 	Meanings func(context.Context, auth.OrgID) (reading.TypeMeanings, error)
-	// Schemas returns those of an organisation's device types.
+	// Schemas returns the event schemas of an organisation's device types.
 	Schemas func(context.Context, auth.OrgID) (eventschema.Spec, error)
 	// Refusals is told of invalid events that routes publish.
 	Refusals *refusal.Log
@@ -79,7 +79,7 @@ func New(c Config) *Service {
 type Spec struct {
 	// From is a topic filter, or the URL of a Kafka topic.
 	From string `json:"from"`
-	// To is a URL, or "topic:" and a topic with placeholders. In a Route it lacks what may be secret.
+	// To is a URL, or "topic:" and a topic with placeholders. In a Route, the parts that may be secret are left out.
 	To        string              `json:"to"`
 	Where     string              `json:"where,omitempty"`     // a condition in JSONata
 	Transform string              `json:"transform,omitempty"` // an expression in JSONata for the new payload
@@ -117,7 +117,7 @@ type Route struct {
 	// Managed says that it is an action or a connector, which only Watson's API changes.
 	Managed bool
 	Status  delivery.Status
-	// Warnings name what is likely to be a mistake. Only Create and Update set them.
-	// Those of Update begin with its Effects.
+	// Warnings describe likely mistakes. Only Create and Update set them.
+	// The warnings of Update begin with its Effects.
 	Warnings []string
 }

@@ -38,7 +38,7 @@ func refuseUserInfo(route resource.Object) error {
 	return nil
 }
 
-// StoredSecrets returns what the API hides of a route, by field, for comparison with a configuration file.
+// StoredSecrets returns the values of a route that the API hides, by field, for comparison with a configuration file.
 // It checks no permission.
 func (s *Service) StoredSecrets(ctx context.Context, org auth.OrgID, name string) (map[string]secret.String, error) {
 	ctx = store.ForOrg(ctx, string(org))

@@ -35,7 +35,7 @@ type stage struct {
 	readDevice func(typ, id string) (records.Device, error)
 }
 
-// topicFacts are what follows from a message's topic.
+// topicFacts are derived from a message's topic.
 type topicFacts struct {
 	name     topic.Name
 	received bool          // the route may receive it
@@ -43,8 +43,8 @@ type topicFacts struct {
 }
 
 // prepare readies a stage for a batch, with the owner's present rights. It keeps the compiled schemas,
-// and what decoders have learnt from earlier batches, unless the device types have changed.
-// After an error the stage is as it was, because the worker of another partition may be about to use it.
+// and the decoders' state from earlier batches, unless the device types have changed.
+// After an error the stage is unchanged, because the worker of another partition may be about to use it.
 func (s *Service) prepare(ctx context.Context, st *stage, r *rights) error {
 	types, err := s.typeFacts(ctx, st.org, st.plan)
 	if err != nil {
@@ -75,7 +75,7 @@ func (s *Service) prepare(ctx context.Context, st *stage, r *rights) error {
 	return nil
 }
 
-// typeFacts are what an organisation's device types state, as far as a route needs it.
+// typeFacts are the settings of an organisation's device types that a route needs.
 type typeFacts struct {
 	Schemas  eventschema.Spec
 	Meanings reading.TypeMeanings
@@ -91,7 +91,7 @@ func (s *Service) typeFacts(ctx context.Context, org auth.OrgID, p *plan) (t typ
 	return t, err
 }
 
-// use has the stage decide with these rights and types from now on.
+// use makes the stage decide with these rights and types from now on.
 func (s *stage) use(r *rights, types typeFacts) error {
 	if s.plan.topic != nil && (s.schemas == nil || s.schemas.Digest() != types.Schemas.Digest) {
 		schemas, err := eventschema.NewSet(types.Schemas)

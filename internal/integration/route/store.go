@@ -41,13 +41,13 @@ type record struct {
 	backlogChoice string // the Change.Backlog of the edit under way, for the audit log
 }
 
-// secrets are what a record's sealed part holds.
+// secrets are the content of a record's sealed part.
 type secrets struct {
 	From     string `json:"from"`
 	To       string `json:"to"`
 	Password string `json:"password,omitempty"`
 	Key      string `json:"key,omitempty"`
-	// Options repeats those of the body, from which an older server that pauses the route drops the ones it does not know.
+	// Options repeats the options of the body, because an older server that pauses the route drops unknown options from the body.
 	Options *destination.Options `json:"options,omitempty"`
 }
 

@@ -121,7 +121,7 @@ func readMeter(d *device, t time.Time) reading {
 	return reading{"power": round(size*load, 2), "voltage": round(voltage, 1), "outside": round(d.outside(t), 1)}
 }
 
-// A trip is where a truck is in its endless round: out, unload, back, refuel and load.
+// A trip is a truck's position in its endless round: out, unload, back, refuel and load.
 type trip struct {
 	along   float64 // from 0 at home to 1 at the other depot
 	driven  float64 // the share of the round since it was refuelled

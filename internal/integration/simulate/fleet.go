@@ -88,7 +88,7 @@ var deviceTypes = []*deviceType{
 	},
 }
 
-// A fault is what is wrong with a device.
+// A fault is a simulated problem of a device.
 type fault uint8
 
 const (

@@ -60,7 +60,7 @@ func (m *Meters) report(ctx context.Context, from, to int, celsius func(meter in
 	return nil
 }
 
-// Report has the meters from one number up to another send an event, as fast as the server takes them.
+// Report makes each meter in a range of numbers send an event, as fast as the server accepts them.
 func (m *Meters) Report(ctx context.Context, from, to int, celsius float64) error {
 	var sending errgroup.Group
 	for from < to {
@@ -109,7 +109,7 @@ func (m *Meters) run(ctx context.Context, ready func()) error {
 	return running.Wait()
 }
 
-// keepReporting is the life of one gateway. It returns when ctx ends, or with ErrRemoved.
+// keepReporting is the main loop of one gateway. It returns when ctx ends, or with ErrRemoved.
 func (m *Meters) keepReporting(ctx context.Context, first int) error {
 	for ctx.Err() == nil {
 		next := time.Now().Add(MeterInterval(m.size))

@@ -14,8 +14,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/sleep"
 )
 
-// A simulation's organisation is known by its name together with the start of its id, which
-// nobody can change. That is on the server, so it outlives a killed process. Renaming the
+// A simulation's organisation is recognised by its name together with the start of its id, which
+// nobody can change. Both are stored on the server, so they outlive a killed process. Renaming the
 // organisation makes it an ordinary one.
 const (
 	OrgName   = "Nordfrisch (simulated)"
@@ -74,7 +74,7 @@ func Find(ctx context.Context, api *client.Client) ([]string, error) {
 	}
 }
 
-// devicesOf lists the first of an organisation's devices that meet a condition: more than the cold chain has.
+// devicesOf lists the first of an organisation's devices that meet a condition. Its limit exceeds the size of the cold-chain fleet.
 func devicesOf(ctx context.Context, api *client.Client, org, where string) ([]client.Device, error) {
 	page, err := api.ListDevices(ctx, org, client.ListDevicesQuery{Limit: 1000, Where: where})
 	if err != nil {

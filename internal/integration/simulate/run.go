@@ -75,7 +75,7 @@ func (c Config) dial(ctx context.Context, clientID, token string) (*mqttclient.C
 	})
 }
 
-// keepFailing is the life of a device with a wrong token.
+// keepFailing is the main loop of a device with a wrong token.
 func (s *Simulation) keepFailing(ctx context.Context, d *device) {
 	for {
 		conn, err := s.config.dial(ctx, d.clientID, "factory-default-token")
@@ -88,7 +88,7 @@ func (s *Simulation) keepFailing(ctx context.Context, d *device) {
 	}
 }
 
-// keepRunning is the life of a device that has connected. It returns when ctx ends, or with ErrRemoved.
+// keepRunning is the main loop of a device that has connected. It returns when ctx ends, or with ErrRemoved.
 func (s *Simulation) keepRunning(ctx context.Context, d *device, conn *mqttclient.Client) error {
 	if d.fault == dropsOut {
 		_ = d.sendEvent(ctx, conn) // it is about to fail anyway
@@ -110,7 +110,7 @@ func (s *Simulation) keepRunning(ctx context.Context, d *device, conn *mqttclien
 func (s *Simulation) reconnect(ctx context.Context, d *device) (*mqttclient.Client, error) {
 	backoff := sleep.Backoff{Min: time.Second, Max: 30 * time.Second, Jitter: true}
 	for backoff.Wait(ctx) {
-		// Asking first spares the broker refusals: somebody may have disabled or deleted the device.
+		// Asking first avoids refusals at the broker: somebody may have disabled or deleted the device.
 		stored, err := s.config.API.GetDevice(ctx, s.Org, d.id, d.name)
 		if hasStatus(err, http.StatusNotFound) {
 			if _, err := s.config.API.GetOrg(ctx, s.Org); hasStatus(err, http.StatusNotFound) {

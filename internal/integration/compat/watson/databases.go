@@ -60,7 +60,7 @@ func (x postgresCredentials) apply(c *forwarding.Credentials) {
 	*c = forwarding.Credentials{URL: u.String(), Username: p.Authentication.Username, Password: p.Authentication.Password, CA: pemOf(p.Certificate.Base64)}
 }
 
-// pemOf takes certificates in PEM, or that in base64.
+// pemOf accepts certificates in PEM, or in base64-encoded PEM.
 func pemOf(text string) string {
 	if decoded, err := base64.StdEncoding.DecodeString(text); err == nil {
 		return string(decoded)

@@ -16,7 +16,7 @@ var deviceSorts = []string{
 	"-typeId,-deviceId", "-typeId", "-deviceId,-typeId", "-deviceId",
 }
 
-// readDeviceList reads the page, the order and the filters of a list of devices. f has what the path says.
+// readDeviceList reads the page, the order and the filters of a list of devices. f has the filters from the path.
 func readDeviceList(c *compat.Call, f devices.DeviceFilter) (page, devices.DeviceFilter, error) {
 	filters := append([]string{"deviceId"}, infoFilters...)
 	if f.Type == "" {

@@ -11,17 +11,17 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 )
 
-// This file has the owner decide about a destination.Change. Until then the job tries again as after any error,
-// so it also goes on by itself once the table is as it was.
+// This file lets the owner decide about a destination.Change. Until then the job retries as after any error,
+// so it also resumes by itself once the table is as it was.
 
 const acceptChange worklink.Method[Acceptance, none] = "job.accept"
 
 // maxChoices has room for the loss of every column, and the commands after that.
 const maxChoices = 4000
 
-// An Acceptance lets a job go on with its table as that is now.
+// An Acceptance lets a job continue with its table in its present form.
 type Acceptance struct {
-	// Parts are those of Status.Changed. Whatever else is lost meanwhile needs another decision.
+	// Parts are those of Status.Changed. Any other part that is lost meanwhile needs another decision.
 	Parts []string
 	// Resend says that after the loss of the position, the recent messages that the table is not known to have are sent again.
 	Resend bool
@@ -66,7 +66,7 @@ func (w *worker) spend(a *Acceptance) {
 		w.accepted = nil
 	}
 	if h := &w.health; len(h.change.Parts) > 0 {
-		h.err = h.change.Error() // the choices are over
+		h.err = h.change.Error() // the error no longer offers the choices
 		h.change, h.reported = destination.Change{}, false
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 const (
 	tendEvery = 10 * time.Second
-	// failingAfter is how long a job fails before its owner is told. The engine warns of a backlog that fills.
+	// failingAfter is how long a job must fail before its owner is alerted. The engine warns of a backlog that fills.
 	failingAfter = time.Minute
 )
 
@@ -27,7 +27,7 @@ func (r *Runner) keepTending(ctx context.Context) {
 	background.Run(ctx, r.log, background.Job{Do: tend, Next: background.Aligned(tendEvery)})
 }
 
-// Tend stores the counts, raises the alerts that are due at now, and has idle workers check their rights.
+// Tend stores the counts, raises the alerts that are due at now, and makes idle workers check their rights.
 // Run calls it every few seconds.
 func (r *Runner) Tend(ctx context.Context, now time.Time) {
 	r.saveAllCounts(ctx)
@@ -44,7 +44,7 @@ func (r *Runner) Tend(ctx context.Context, now time.Time) {
 	}
 }
 
-// saveAllCounts has many workers store their counts together, so that they share a commit.
+// saveAllCounts makes many workers store their counts together, so that they share a commit.
 func (r *Runner) saveAllCounts(ctx context.Context) {
 	var all []*part
 	for _, g := range r.all() {
@@ -54,16 +54,16 @@ func (r *Runner) saveAllCounts(ctx context.Context) {
 	for some := range slices.Chunk(all, store.SharedRows) {
 		inParallel(some, func(p *part) error {
 			_, err := saveWorker.Call(ctx, p.slot.Worker(), none{})
-			return err // part.tend reports a worker that cannot be reached
+			return err // the part's maintenance call reports a worker that cannot be reached
 		})
 	}
 }
 
-// tending is what Tend tells a worker.
+// tending holds the arguments of a worker's periodic maintenance.
 type tending struct {
 	Now       time.Time
 	TakeTurns bool
-	Saved     bool // control has called saveWorker, which that of an earlier release does not
+	Saved     bool // control has called saveWorker; control of an earlier release does not
 }
 
 func (w *worker) save(ctx context.Context, _ none) (none, error) {
@@ -205,7 +205,7 @@ func (r *Runner) alertHolds(ctx context.Context, a alert.Alert) (bool, error) {
 	return false, err
 }
 
-// warrants reports whether an alert is to stay open. A backlog must fall as far as the engine needs to warn of it again.
+// warrants reports whether an alert is to stay open. A backlog must shrink so far that the engine would warn of it again.
 func (s Status) warrants(rule string) bool {
 	backlog := engine.Queue{Messages: s.Lag, MaxMessages: s.MaxLag, Bytes: s.LagBytes, MaxBytes: s.MaxLagBytes}
 	switch {

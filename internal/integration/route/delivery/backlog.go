@@ -18,11 +18,11 @@ import (
 // markPrefix begins the filter in which a session keeps its mark. It is stored.
 const markPrefix = "$keepmq/route/"
 
-// A mark tells a session from every other that the job has had, because offsets start over in each.
+// A mark distinguishes a session from every other that the job has had, because offsets start over in each.
 // The session keeps it as a subscription, so the two cannot be separated by a crash or a restore.
 type mark struct {
 	random string
-	// partition is whose mark it is. A change of layout copies subscriptions to the new partitions.
+	// partition is the partition that owns the mark. A change of layout copies subscriptions to the new partitions.
 	partition int
 	// adopted is when a connector's session from before stored format 10 got its mark, in Unix
 	// milliseconds. Its earlier messages keep the IDs that their receiver may have seen.
@@ -167,7 +167,7 @@ func (w *worker) worthWaiting(ctx context.Context) bool {
 	return messages > 0 && messages < w.job.Kind.BatchMessages && bytes < w.job.Kind.BatchBytes && bufferedBytes < maxWaiting/2 && !backlogFilling
 }
 
-// maxWindow is how many bytes of a backlog are read at most in search of a message that the destination takes.
+// maxWindow is how many bytes of a backlog are read at most in search of a message that the destination accepts.
 const maxWindow = 32 << 20
 
 // take reads the next messages. For each, it also returns how many entries it has read from that one on.
@@ -197,8 +197,8 @@ func (w *worker) take(ctx context.Context, from *consumer.Batch) (inputs []Input
 	return inputs, func(i int) int { return entries - positions[i] }
 }
 
-// handle delivers one batch from the backlog, and leaves there what the destination refuses without
-// evidence. It fails only when the worker is stopped.
+// handle delivers one batch from the backlog. Messages that the destination refuses stay there, unless there is
+// evidence that they are at fault. It fails only when the worker is stopped.
 func (w *worker) handle(ctx context.Context, from *consumer.Batch) error {
 	inputs, entriesFrom := w.take(ctx, from)
 	if len(inputs) == 0 { // somebody may have emptied the backlog
@@ -230,7 +230,7 @@ func (w *worker) handle(ctx context.Context, from *consumer.Batch) error {
 	return err
 }
 
-// reuseIDs has the messages with QoS 0 that were put back get the same IDs again.
+// reuseIDs makes sure that the messages with QoS 0 that were put back get the same IDs again.
 func (w *worker) reuseIDs(left []Input) {
 	for i := range left {
 		if left[i].buffered {
@@ -239,8 +239,8 @@ func (w *worker) reuseIDs(left []Input) {
 	}
 }
 
-// inputOf gives a message its ID. That of a queued one has the time of its arrival besides its offset,
-// so it stays the same in a restored backlog, and differs from that of a later message with the same offset.
+// inputOf gives a message its ID. The ID of a queued message includes its time of arrival besides its offset,
+// so it stays the same in a restored backlog, and differs from the ID of a later message with the same offset.
 func (w *worker) inputOf(e engine.Entry) Input {
 	in := InputOf(e.Message)
 	if e.Offset == 0 {

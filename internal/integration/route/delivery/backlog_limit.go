@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
-// This file holds the queues of all partitions to one limit. Each may use all of it, because traffic may be uneven, and
+// This file enforces one shared limit on the queues of all partitions. Each may use all of it, because traffic may be uneven, and
 // a backlog stays where it is when the layout changes. Once they exceed it together, the longest are capped.
 
 // A size is that of a backlog, or its limit.
@@ -17,7 +17,7 @@ type size struct{ Messages, Bytes int64 }
 
 func (j *Job) limit() size { return size{int64(j.Queue), j.QueueBytes} }
 
-// measureQueue returns what a job has queued in e, which may be a view of one partition.
+// measureQueue returns the size of a job's queue in e, which may be a view of one partition.
 func measureQueue(ctx context.Context, e Engine, key Key, job *Job) (queued size, dropped int64, err error) {
 	id := job.session(key)
 	if job.Connector { // they share one owner
@@ -32,14 +32,14 @@ func measureQueue(ctx context.Context, e Engine, key Key, job *Job) (queued size
 	return size{stats.Queued, stats.QueuedBytes}, stats.Dropped, err
 }
 
-// lagIn returns what waits in e and in the worker's memory.
+// lagIn returns the size of the messages that wait in e and in the worker's memory.
 func (w *worker) lagIn(ctx context.Context, e Engine) (size, error) {
 	buffered, bufferedBytes := w.consumer.Buffered()
 	queued, _, err := measureQueue(ctx, e, w.key, w.job)
 	return size{queued.Messages + int64(buffered), queued.Bytes + int64(bufferedBytes)}, err
 }
 
-// nextLimit returns the limit for the queue in each partition. It stays as it is while one cannot be measured.
+// nextLimit returns the limit for the queue in each partition. The limit stays unchanged while any queue cannot be measured.
 func (r *Runner) nextLimit(ctx context.Context, g *group) size {
 	if len(g.parts) == 1 || g.job.Queue == 0 {
 		return g.job.limit()

@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 )
 
-// A batch is what a Stage has made of some inputs.
+// A batch is the result of passing some inputs through a Stage.
 type batch struct {
 	inputs    []Input // those that it covers
 	messages  []destination.Message
@@ -23,7 +23,7 @@ type batch struct {
 
 	confirming bool      // it repeats a write, to confirm the rejections
 	holdsBack  bool      // see worker.holdsBack
-	judgement  judgement // of what the destination has rejected
+	judgement  judgement // about the messages that the destination has rejected
 }
 
 // covered reports whether the destination has committed a message already. One that was
@@ -117,8 +117,8 @@ func (w *worker) batchLimit() int {
 // steadyBatches is how many batches must pass before one that the destination's own limit has shrunk grows again.
 const steadyBatches = 10
 
-// resize adapts batches to a destination that cannot take a full one, which would otherwise fail for ever. They shrink to
-// a quarter after a write that ran out of time or into a limit, and double after a full one that took under a quarter of its time.
+// resize adapts the batch size to a destination that cannot take a full batch, which would otherwise fail for ever. Batches shrink to
+// a quarter after a write that timed out or hit a limit, and double after a full batch that took under a quarter of its time limit.
 func (w *worker) resize(messages int, took, limit time.Duration, err error) {
 	delay, delayed := errors.AsType[*destination.Delay](err)
 	switch {
@@ -135,7 +135,7 @@ func (w *worker) resize(messages int, took, limit time.Duration, err error) {
 	}
 }
 
-// inputOf returns what a message was made of.
+// inputOf returns the input from which a message was made.
 func (b *batch) inputOf(message int) *Input { return &b.inputs[b.origins[message]] }
 
 // isEmpty reports whether a batch needs no write.

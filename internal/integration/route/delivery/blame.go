@@ -11,12 +11,12 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
 
-// This file tells a bad message from a bad destination. A rejected message is at fault if the
-// destination takes a later one. Until it does, the message stays at the head of the backlog, and
-// each attempt includes those that have arrived since.
+// This file distinguishes a bad message from a bad destination. A rejected message is at fault if the
+// destination accepts a later one. Until it does, the message stays at the head of the backlog, and
+// each attempt includes the messages that have arrived since.
 
 const (
-	// maxBelieved is how many messages in a row fail on the destination's word alone, so that
+	// maxBelieved is how many messages in a row may fail with no evidence but the destination's answer, so that
 	// one bad message on a quiet route does not look like an outage.
 	maxBelieved = 3
 	// minNeighbours is how many messages a batch has at least after a refusal, whatever their size.
@@ -27,13 +27,13 @@ const (
 	probeSize = 16
 	// holdBackFor is for how many refusals the end of an earlier layout's backlog may keep newer messages waiting.
 	holdBackFor = 3
-	// freshFor is how long what a connection has read at its start, such as a table's columns, may cost a message.
+	// freshFor is how long data read at a connection's start, such as a table's columns, is fresh enough to fail a message.
 	freshFor = 10 * time.Second
 )
 
 var errRefusesAll = errs.E(errs.Unavailable, "the destination refuses every message")
 
-// A judgement says what follows from the rejections of one write.
+// A judgement holds the consequences of the rejections of one write.
 type judgement struct {
 	failed   []destination.Rejection // these go to the list of failed messages
 	believed []string                // the IDs of those after which the destination took none
@@ -45,7 +45,7 @@ type judgement struct {
 	aborts bool // the transaction must not commit, and the decided inputs are written again
 }
 
-// judge takes the rejections of a batch in ascending order.
+// judge decides about the rejections of a batch, which must be in ascending order.
 func (w *worker) judge(b *batch, all []destination.Rejection) judgement {
 	j := judgement{failed: all, decided: len(b.inputs)}
 	if b.inputs[0].retried || b.inputs[0].resent { // they are not in the backlog, so they can wait only in the list

@@ -16,7 +16,7 @@ const (
 	maxCommits    = 1024    // that are remembered; beyond that, the older ones are thinned out
 	storedCommits = 64      // of them outlast a restart
 	maxRecent     = 4 << 20 // bytes of delivered messages that are kept in memory, to be sent again
-	inputSize     = 400     // what an Input takes besides its texts
+	inputSize     = 400     // the memory of an Input besides its texts
 )
 
 // A span is some messages, and when the first and the last of them were received.
@@ -68,10 +68,10 @@ type commitLog struct {
 	Version string   `json:"version"`         // of the job
 	Place   string   `json:"place,omitempty"` // of the job
 	Commits []commit `json:"commits"`
-	Lost    span     `json:"lost,omitzero"` // what the owner has yet to be told of
+	Lost    span     `json:"lost,omitzero"` // the losses that the owner has not been told of yet
 
 	recent int     // the sum of the commits' sizes
-	resend []Input // what the destination has lost, and is still to get again
+	resend []Input // messages that the destination has lost, and that are still to be sent again
 }
 
 func (l *commitLog) resending() bool { return len(l.resend) > 0 }
@@ -95,7 +95,7 @@ func (l *commitLog) forgetInputs(i int) {
 	l.Commits[i].inputs, l.Commits[i].size = nil, 0
 }
 
-// thinned returns a copy in which each two commits of the older half are one. The first stays.
+// thinned returns a copy in which the commits of the older half are merged in pairs. The first commit stays.
 func thinned(all []commit) []commit {
 	out := []commit{all[0]}
 	i := 1
@@ -110,7 +110,7 @@ func thinned(all []commit) []commit {
 	return append(out, all[i:]...)
 }
 
-// stored returns what outlasts a restart. That loses the messages which are still to be sent again.
+// stored returns the part of the log that survives a restart. A restart loses the messages that are still to be sent again.
 func (l *commitLog) stored() (s commitLog, unsent uint64) {
 	s = commitLog{Epoch: l.Epoch, Version: l.Version, Place: l.Place, Commits: slices.Clone(l.Commits), Lost: l.Lost}
 	for len(s.Commits) > storedCommits {
@@ -183,7 +183,7 @@ func (w *worker) remember(b *batch) {
 	w.commits.add(c)
 }
 
-// note adds what a search for a delivered message needs.
+// note records the data that is needed to search for a delivered message.
 func (c *commit) note(m *destination.Message) {
 	if c.Last == "" || m.Time.Before(c.Earliest) {
 		c.Earliest = m.Time
@@ -206,7 +206,7 @@ func (in *Input) size() int {
 	return n
 }
 
-// resend writes one batch of what the destination has lost. They count as delivered already.
+// resend writes one batch of the messages that the destination has lost. They count as delivered already.
 func (w *worker) resend(ctx context.Context, stage Stage) error {
 	b := w.doubt
 	if b == nil || b.upto != w.committed {
@@ -219,7 +219,7 @@ func (w *worker) resend(ctx context.Context, stage Stage) error {
 	w.doubt = nil
 	w.offset = b.upto.Offset
 	w.remember(b)
-	// The job's condition or its owner's rights may leave out what they passed the first time.
+	// The job's condition or its owner's rights may now leave out messages that passed the first time.
 	gone := spanOf(b.inputs)
 	gone.Messages = b.counts.Filtered
 	refused := uint64(len(b.judgement.failed))
@@ -232,7 +232,7 @@ func (w *worker) resend(ctx context.Context, stage Stage) error {
 	return nil
 }
 
-// reportRewind tells the owner what the destination has lost, and reports whether that is done.
+// reportRewind tells the owner which messages the destination has lost, and reports whether that is done.
 func (w *worker) reportRewind(ctx context.Context, resent uint64) bool {
 	w.mu.Lock()
 	lost := w.commits.Lost

@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Counts say what became of a job's messages. They are stored every few seconds, so a crash can lose the latest.
+// Counts count a job's messages by outcome. They are stored every few seconds, so a crash can lose the latest.
 type Counts struct {
 	Delivered     uint64 `json:"delivered"`
 	Filtered      uint64 `json:"filtered"`       // by the condition, or the rights of the job's owner
@@ -25,7 +25,7 @@ type Counts struct {
 	DroppedRewound uint64 `json:"dropped_rewound"` // lost by the destination, and not sent again
 }
 
-// A record is what is stored of a job's progress.
+// A record is the stored form of a job's progress.
 type record struct {
 	Counts
 	Log commitLog `json:"log,omitzero"`
@@ -131,7 +131,7 @@ func (w *worker) saveCounts(ctx context.Context) error {
 	return nil
 }
 
-// record returns what is to be stored with these counts.
+// record returns the record to store with these counts.
 func (w *worker) record(c Counts) record {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -27,7 +27,7 @@ func restoredIn(epoch string) int64 {
 	return micros
 }
 
-// isSuperseded reports whether a server of a later epoch has written to the destination since this job did, by its last known position.
+// isSuperseded reports whether the last known position shows that a server of a later epoch has written to the destination after this job.
 // A job that was changed or restored takes the destination over instead, so a wrong clock cannot stop it.
 func (w *worker) isSuperseded() bool {
 	l := &w.commits

@@ -18,7 +18,7 @@ const (
 	maxReason      = 500
 )
 
-// A rejection is what is sealed in a row of the list.
+// A rejection is the sealed part of a row of the list.
 type rejection struct {
 	Input  Input  `json:"message"`
 	Reason string `json:"reason"`
@@ -69,7 +69,7 @@ func (w *worker) deleteTagged(ctx context.Context, number uint64) error {
 }
 
 // loadListed reads the IDs in the list, and deletes the messages of the destination's last commit from it.
-// It writes only if there are such, so that a job can empty its backlog on a full disk.
+// It writes only if there are such messages, so that a job can empty its backlog on a full disk.
 func (w *worker) loadListed(ctx context.Context) error {
 	rows, err := listFailures.Call(ctx, w.control, none{})
 	if err != nil {
@@ -176,7 +176,7 @@ func (r *Runner) readFailures(ctx context.Context, key Key, where string, arg in
 	return all, nil
 }
 
-// Retry asks for another attempt with one failed message or, without an id, with all. It returns their number.
+// Retry requests another attempt for one failed message or, without an id, for all. It returns their number.
 // The job's worker starts on them when tx has committed, and ends its pause if it is in one.
 func (r *Runner) Retry(ctx context.Context, tx *store.Tx, key Key, id string) (int64, error) {
 	tx.OnCommit(func() {

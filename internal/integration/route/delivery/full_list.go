@@ -10,8 +10,8 @@ import (
 
 var errListFull = errs.E(errs.Exhausted, "its list of failed messages is full; make room with keepmq route retry or keepmq route discard")
 
-// awaitRoom returns when the list of failed messages is within its limits. New messages wait in the
-// backlog meanwhile. Only when that is about to drop them, the oldest failed ones go instead.
+// awaitRoom returns when the list of failed messages is within its limits. New messages wait in the backlog
+// meanwhile. Only when the backlog is about to drop them are the oldest failed messages dropped instead.
 func (w *worker) awaitRoom(ctx context.Context) error {
 	for w.listFull && ctx.Err() == nil {
 		if err := w.retryAll(ctx); err != nil {
@@ -35,7 +35,7 @@ func (w *worker) awaitRoom(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// trimIfPressed brings the list within its limits if the backlog is 95% full, which is after the last warning of that.
+// trimIfPressed brings the list within its limits if the backlog is 95% full, which is after the last warning about the backlog.
 func (w *worker) trimIfPressed(ctx context.Context) error {
 	if w.job.Source != nil || w.job.Queue == 0 {
 		return nil

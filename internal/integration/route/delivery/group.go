@@ -28,9 +28,9 @@ type placement struct {
 type group struct {
 	key     Key
 	crowded atomic.Bool  // the parts take turns at the destination's connections
-	percent atomic.Int64 // how full the backlog was at the last look
+	percent atomic.Int64 // how full the backlog was at the last check
 
-	// Of the Runner's goroutine.
+	// Owned by the Runner's goroutine.
 	version   string
 	placement placement
 	slots     worklink.Slots // of the parts; nil: those have ended for good, and must be replaced
@@ -124,7 +124,7 @@ func (r *Runner) replaceParts(ctx context.Context, g *group, to placement) error
 	return nil
 }
 
-// startParts starts those that do not run. One that fails keeps no other from starting.
+// startParts starts the parts that are not running. A part that fails does not keep the others from starting.
 func (r *Runner) startParts(ctx context.Context, g *group) error {
 	if limit := r.nextLimit(ctx, g); limit != g.limit {
 		g.slots.Stop(ctx, false)

@@ -85,7 +85,7 @@ func (w *worker) read(ctx context.Context) ([]destination.Record, error) {
 
 func (w *worker) closeSource() {
 	if w.source != nil {
-		_ = w.source.Close() // what is not committed is read again
+		_ = w.source.Close() // uncommitted records are read again
 		w.source = nil
 	}
 }

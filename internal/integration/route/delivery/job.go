@@ -2,13 +2,13 @@
 //
 // Each Job has a persistent session, which is its backlog. A message leaves the backlog only once the
 // destination has committed it, or the list of failed messages has it. A transactional destination
-// commits the job's position with the messages, and what that position covers is not written again.
+// commits the job's position with the messages, and messages that this position covers are not written again.
 // The other destinations get each message at least once, with the same ID.
 //
 // Whether a refusal is the fault of a message or of its destination is decided by evidence: see blame.go.
 //
 // In an organisation with partitions, a job has a worker, a session and a position for each. In a cluster those
-// workers run on the partitions' leaders (leader.go), and ask control for what needs its database (ledger.go).
+// workers run on the partitions' leaders (leader.go), and call control for all database access (ledger.go).
 //
 // A destination that is slow or gone delays nobody else. Whatever is dropped is counted.
 //
@@ -36,7 +36,7 @@ type Key struct {
 // A Catalog has the stored definitions of jobs.
 type Catalog interface {
 	// Versions returns every job that is to have a backlog. A job restarts when its version changes.
-	// What follows a space in a version stands for something else than the job's own settings, such as limits.
+	// The part of a version after a space covers inputs other than the job's own settings, such as limits.
 	Versions(ctx context.Context) (map[Key]string, error)
 	// Load returns the current definition of a job.
 	Load(ctx context.Context, key Key) (*Job, error)
@@ -79,10 +79,10 @@ type Job struct {
 	staging sync.Mutex // lets one worker at a time use Prepare or a Stage
 }
 
-// An Importer returns the job that control exports on a link. It fails with rpc.ErrUnknownMethod for that of another catalog.
+// An Importer returns the job that control exports on a link. It fails with rpc.ErrUnknownMethod for a job of another catalog.
 type Importer func(ctx context.Context, control *rpc.Conn, key Key) (*Job, error)
 
-// A Stage decides what becomes of a message. It must not change it.
+// A Stage decides the outcome of a message. It must not change the message.
 type Stage func(*Input) Outcome
 
 // An Input is a message as a job has received it. The list of failed messages stores it as JSON.
@@ -163,7 +163,7 @@ const (
 
 func (v Verdict) String() string { return [...]string{"delivered", "filtered", "failed", "expired"}[v] }
 
-// An Outcome is what a Stage makes of a message.
+// An Outcome is a Stage's result for a message.
 type Outcome struct {
 	Verdict    Verdict
 	Message    destination.Message // with Deliver

@@ -9,13 +9,13 @@ import (
 	"github.com/keepmq/keepmq/internal/cluster/worklink"
 )
 
-// What a worker asks of control, besides the methods of its ledger.
+// The methods that a worker calls on control, besides those of its ledger.
 const (
 	getOrder     worklink.Method[none, order]    = "job.order"
 	noteProgress worklink.Method[progress, none] = "job.progress"
 )
 
-// What control asks of a worker that has started.
+// The methods that control calls on a worker that has started.
 const (
 	getReport    worklink.Method[int, report]   = "job.report"
 	tendWorker   worklink.Method[tending, bool] = "job.tend"
@@ -24,7 +24,7 @@ const (
 	wakeWorker   worklink.Signal                = "job.wake"
 )
 
-// An order is what a worker starts from, besides its job.
+// An order holds the data that a worker needs to start, besides its job.
 type order struct {
 	Place   place
 	Version string
@@ -33,7 +33,7 @@ type order struct {
 	Mark    *string // of its predecessor's session, if that is known
 }
 
-// progress is what control remembers of a worker.
+// progress is the state of a worker that control remembers.
 type progress struct {
 	Mark   string
 	Counts Counts
@@ -60,7 +60,7 @@ func (l Leader) importJob(ctx context.Context, link *rpc.Conn, key Key) (*Job, e
 	return nil, rpc.ErrUnknownMethod
 }
 
-// A leaderWorker is a worker that gets its job over a link, and ends with that. So it keeps control informed of its counts.
+// A leaderWorker is a worker that gets its job over a link, and ends when the link does. So it keeps control informed of its counts.
 type leaderWorker struct {
 	worker // zero until Start has the job
 	leader Leader

@@ -16,7 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A ledger is what control's database has about one partition of a job.
+// A ledger gives access to the rows of control's database about one partition of a job.
 type ledger struct {
 	runner    *Runner
 	key       Key
@@ -82,7 +82,7 @@ func (l *ledger) row() string {
 	return l.key.ID + "/" + strconv.Itoa(l.partition)
 }
 
-// rowsOfJob selects those of all partitions.
+// rowsOfJob selects a job's rows for all partitions.
 const rowsOfJob = `org = $1 AND (route = $2 OR route LIKE $2 || '/%')`
 
 func (l *ledger) save(ctx context.Context, r record) (none, error) {

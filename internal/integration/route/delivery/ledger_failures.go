@@ -27,14 +27,14 @@ func (l *ledger) update(ctx context.Context, fn func(*store.Tx) error) error {
 	return outage.Wrap(err)
 }
 
-// newFailures are messages for the list. One that is among both kinds has failed.
+// newFailures are messages for the list. A message that is in both fields counts as failed.
 type newFailures struct {
 	Failed   []rejection
 	Doubtful []rejection // they are retried unless the write with Number was committed
 	Number   uint64
 }
 
-// keep adds messages to the list, and reports whether that is full.
+// keep adds messages to the list, and reports whether the list is full.
 func (l *ledger) keep(ctx context.Context, n newFailures) (full bool, err error) {
 	sealer, err := l.runner.cfg.Ring.Sealer(ctx, l.key.Org)
 	if err != nil {

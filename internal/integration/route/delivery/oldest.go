@@ -7,7 +7,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// Oldest returns a time before which none of a job's waiting messages has arrived, if it can tell.
+// Oldest returns a lower bound for the arrival times of a job's waiting messages, if one is known.
 func (r *Runner) Oldest(ctx context.Context, key Key) (oldest time.Time, known bool) {
 	g := r.group(key)
 	if g == nil {
@@ -21,7 +21,7 @@ func (r *Runner) Oldest(ctx context.Context, key Key) (oldest time.Time, known b
 	if status.Lag == 0 {
 		return now, true
 	}
-	// Only the queue tells its age. While the job delivers, the messages in memory are no older than a few batches.
+	// Only the age of the queue is known. While the job delivers, the messages in memory are no older than a few batches.
 	inspector, ok := r.cfg.Engine.(engine.Inspector)
 	if !ok || status.State != Running {
 		return time.Time{}, false

@@ -11,7 +11,7 @@ import (
 type part struct {
 	ledger *ledger
 	slot   *worklink.Slot
-	// local is the worker, unless that is on the partition's leader. Then local never runs: it has the job,
+	// local is the worker, unless the worker runs on the partition's leader. Then local never runs: it has the job,
 	// and stands in for the worker's counts, state and alerts while there is no link.
 	local worker
 	mark  atomic.Pointer[string] // of the last session on a leader
@@ -80,7 +80,7 @@ func (p *part) report(ctx context.Context, head int) report {
 	return r
 }
 
-// tend does the part's share of Runner.Tend, and reports whether the destination has no connection left for it.
+// tend runs the periodic maintenance of one part, and reports whether the destination has no connection left for it.
 func (p *part) tend(ctx context.Context, t tending) (crowded bool) {
 	crowded, err := tendWorker.Call(ctx, p.slot.Worker(), t)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 
 // This file compares the position of a newly opened destination with the commits that it has confirmed.
 //
-// Others can drop, restore or copy the position apart from the rows. So one that is not as the job has left it proves
-// nothing about a destination.Table: the job looks for the ids of its messages, or asks its owner if it cannot.
+// Others can drop, restore or copy the position separately from the rows. So a position that differs from the one the job left
+// proves nothing about a destination.Table: the job searches for the ids of its messages, or asks its owner if it cannot.
 
 // hasCommit reports whether the destination is known to have had a position.
 func (l *commitLog) hasCommit() bool { return len(l.Commits) > 0 && l.last().Number != 0 }
@@ -39,7 +39,7 @@ func (w *worker) startsOver(at destination.Position) bool {
 	switch {
 	case l.Epoch != w.epoch || len(l.Commits) == 0:
 		return true
-	case at.Epoch == w.epoch: // under a new address it may be a replica, or a place that the job had left for the log's
+	case at.Epoch == w.epoch: // under a new address it may be a replica, or a place that the job used before the log's place
 		return w.hasMoved() && !l.includes(at)
 	case w.job.Kind.ForgetsPosition || w.hasMoved():
 		return true
@@ -47,7 +47,7 @@ func (w *worker) startsOver(at destination.Position) bool {
 	return at.Epoch != "" && !sameSettings(l.Version, w.version) // a changed job takes over from another server
 }
 
-// checkPosition brings the log in line with a newly opened destination, and arranges for what that has lost to be sent again.
+// checkPosition aligns the log with a newly opened destination, and schedules sending the messages that the destination has lost.
 func (w *worker) checkPosition(ctx context.Context, accepted *Acceptance) error {
 	if !w.job.Kind.Transactional || w.doubt != nil && w.doubt.upto == w.committed {
 		return nil
@@ -118,7 +118,7 @@ func (w *worker) alignLog(accepted *Acceptance) (at destination.Position, later 
 	return at, later
 }
 
-// findCommits returns which messages of some commits the destination has. Of one whose messages are forgotten, it looks for the last.
+// findCommits returns which messages of some commits the destination has. If a commit's messages are forgotten, it searches for the last one.
 func (w *worker) findCommits(ctx context.Context, commits []commit) (map[string]bool, error) {
 	var ids []string
 	var since time.Time

@@ -12,7 +12,7 @@ import (
 )
 
 // inputOfRecord returns a Source's record as an Input. A header may have any bytes, but clients close their
-// connection at a property with a control character. So what is not text becomes a user property in Base64.
+// connection at a property with a control character. So a value that is not text becomes a user property in Base64.
 func inputOfRecord(r destination.Record) Input {
 	in := Input{ID: r.ID, Time: r.Time.UTC(), Key: []byte(r.Key), Payload: r.Payload, QoS: 1}
 	in.Topic = strings.ToValidUTF8(r.Topic, "\x00") // it stays invalid in the JSON of the list of failed messages

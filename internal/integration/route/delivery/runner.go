@@ -22,13 +22,13 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Engine is what a Runner needs of the message store.
+// Engine is the part of the message store that a Runner needs.
 type Engine interface {
 	engine.Engine
 	engine.Queues
 }
 
-// A Config is what a Runner works with. DB, Engine, Ring and Log are required.
+// A Config holds the dependencies of a Runner. DB, Engine, Ring and Log are required.
 type Config struct {
 	DB     store.DB
 	Engine Engine
@@ -55,7 +55,7 @@ type Runner struct {
 	groups map[Key]*group
 }
 
-// outage is what callers see when the store fails.
+// outage is the error that callers see when the store fails.
 const outage errs.Outage = "the server cannot read or write its list of failed messages; check its disk"
 
 // New returns a Runner that does nothing until Run is called.
@@ -69,7 +69,7 @@ func New(c Config) *Runner {
 	return &Runner{cfg: c, process: process{engine: c.Engine, log: c.Log}, supervisor: consumer.NewSupervisor(), groups: map[Key]*group{}}
 }
 
-// Add adds a catalog. All of them must be added before Run, which deletes the backlogs that none has a job for.
+// Add adds a catalog. All catalogs must be added before Run, which deletes the backlogs that belong to no catalog's job.
 func (r *Runner) Add(c Catalog) { r.catalogs = append(r.catalogs, c) }
 
 // Sync waits a few seconds at most until a change of a catalog is in effect.
@@ -202,7 +202,7 @@ func (r *Runner) ensure(ctx context.Context, key Key, l listing) error {
 		}
 		g.assign(job, l.version)
 	}
-	// Without the layout it goes on as it is. The engine refuses claims with a wrong one, and the status then says so.
+	// If the layout is unknown, the placement stays as it is. The engine refuses claims with a wrong layout, and the status then says so.
 	wanted, unknown := r.placementOf(ctx, g)
 	if g.slots == nil || wanted != g.placement {
 		if err := r.replaceParts(ctx, g, wanted); err != nil {
@@ -215,7 +215,7 @@ func (r *Runner) ensure(ctx context.Context, key Key, l listing) error {
 	return errors.Join(unknown, r.startParts(ctx, g))
 }
 
-// remove deletes all that a stopped group has.
+// remove deletes all data of a stopped group.
 func (r *Runner) remove(ctx context.Context, g *group) error {
 	if err := r.discard(ctx, g.job.session(g.key)); err != nil {
 		return err

@@ -115,7 +115,7 @@ func (w *worker) clearStuck() {
 	w.stuck = nil
 }
 
-// stuckAfter returns what still holds up a job after a committed batch. Skipping proves nothing about the next message.
+// stuckAfter returns the IDs that still block a job after a committed batch. Skipping proves nothing about the next message.
 func stuckAfter(stuck []string, b *batch) []string {
 	i := slices.Index(stuck, b.inputs[len(b.inputs)-1].ID)
 	if len(b.messages) > 0 || i < 0 {

@@ -27,11 +27,11 @@ const (
 // States lists them.
 var States = []string{Connecting, Running, Retrying, Paused, Denied}
 
-// health is how the last attempts of a worker went.
+// health describes the results of a worker's last attempts.
 type health struct {
 	state    string
 	err      string    // the last one; a success does not clear it
-	detail   string    // what the destination has said of it
+	detail   string    // the destination's own text about it
 	failed   time.Time // when that was
 	since    time.Time // of the first failure after the last success
 	crowded  bool      // the destination had no connection left
@@ -126,9 +126,9 @@ type Status struct {
 	Rate      float64   // messages delivered per second, lately
 	Counts
 
-	// Detail is what the destination has said of Error. It may quote a payload, as Rejection may.
+	// Detail is the destination's own text about Error. It may quote a payload, as Rejection may.
 	Detail string
-	// Rejection is the reason for the last one. It may quote a payload, so it is only for who may receive all.
+	// Rejection is the reason for the last rejection. It may quote a payload, so it is only for callers who may receive all messages.
 	Rejection     string
 	RejectionTime time.Time
 	JustRejected  bool // the last batch had one
@@ -145,7 +145,7 @@ type Status struct {
 
 	// These are complete only in the result of Runner.Status.
 	Lag, LagBytes       int64 // of the messages that wait
-	MaxLag, MaxLagBytes int64 // what the backlog may hold; 0: the engine's default
+	MaxLag, MaxLagBytes int64 // the limits of the backlog; 0: the engine's default
 	DroppedFull, Failed int64 // dropped from a full backlog; now in the list of failed messages
 }
 
@@ -186,7 +186,7 @@ func severity(state string) int {
 	return slices.Index([]string{Running, Connecting, Retrying, Denied, Paused}, state)
 }
 
-// outranks reports whether the error of s is the one to show: that with more to decide, or else the later one.
+// outranks reports whether the error of s is the one to show: the error with more to decide, or else the later one.
 func (s Status) outranks(o Status) bool {
 	if len(s.Changed) != len(o.Changed) {
 		return len(s.Changed) > len(o.Changed)
@@ -232,7 +232,7 @@ func (r *Runner) statusOf(ctx context.Context, g *group) (Status, error) {
 	return s, err
 }
 
-// Status returns how a job is doing. After an error, all is set that does not need the failed store.
+// Status returns how a job is doing. After an error, the fields that do not need the failed store are still set.
 func (r *Runner) Status(ctx context.Context, key Key) (Status, error) {
 	g := r.group(key)
 	if g == nil {

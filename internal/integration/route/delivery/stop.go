@@ -17,7 +17,7 @@ const (
 	saveTime   = 3 * time.Second // for the database
 )
 
-// StopAfter has Run go on after the end of its context, until done is closed. Call it before Run.
+// StopAfter makes Run continue after the end of its context, until done is closed. Call it before Run.
 func (r *Runner) StopAfter(done <-chan struct{}) { r.stopAfter = done }
 
 // prolong returns a context that ends when Run is to stop.
@@ -65,9 +65,9 @@ func (w *worker) release(ctx context.Context) {
 	})
 }
 
-// setAsideDoubtful deals with a transaction whose outcome is unknown, and returns how many of left it had.
-// Its messages with QoS 0 have no offset by which a repeat could be told. So they go to the list of failed
-// messages with the write's number: loadListed deletes them if that was committed, and otherwise they are retried.
+// setAsideDoubtful deals with a transaction whose outcome is unknown, and returns how many inputs of left were in it.
+// Its messages with QoS 0 have no offset by which a duplicate could be recognised. So they go to the list of failed
+// messages with the write's number: loadListed deletes them if that write was committed, and otherwise they are retried.
 func (w *worker) setAsideDoubtful(ctx context.Context, left []Input) int {
 	b := w.doubt
 	if b == nil || !w.job.Kind.Transactional || b.judgement.aborts || &b.inputs[0] != &left[0] {

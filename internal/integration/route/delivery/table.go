@@ -15,10 +15,10 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// This file remembers what a job has used of each destination.Table. All its partitions share that,
-// so the worker of a new one does not create a table that has disappeared.
+// This file remembers which parts of each destination.Table a job has used. All its partitions share this record,
+// so the worker of a new partition does not create a table that has disappeared.
 
-// The methods of a ledger for that.
+// The ledger's methods for this record.
 const (
 	loadUsage worklink.Method[string, *destination.Usage] = "table.load"
 	saveUsage worklink.Method[placeUsage, none]           = "table.save"
@@ -60,7 +60,7 @@ func (l *ledger) saveUsage(ctx context.Context, u placeUsage) (none, error) {
 	return none{}, errs.While("store the columns of a table", err)
 }
 
-// expectation returns what the job has used of its table.
+// expectation returns the parts of its table that the job has used.
 func (w *worker) expectation(ctx context.Context, accepted *Acceptance) (e destination.Expectation, err error) {
 	e.Usage, err = loadUsage.Call(ctx, w.control, w.job.Place)
 	if err != nil && !errors.Is(err, rpc.ErrUnknownMethod) { // control may be of an earlier release
@@ -90,7 +90,7 @@ func (w *worker) expectation(ctx context.Context, accepted *Acceptance) (e desti
 	return e, nil
 }
 
-// noteUsage remembers what a newly opened table has. It writes only after a change, and a full disk does not stop the job.
+// noteUsage remembers the usage of a newly opened table. It writes only after a change, and a full disk does not stop the job.
 func (w *worker) noteUsage(ctx context.Context, before *destination.Usage, now destination.Usage) {
 	changed := before == nil || !reflect.DeepEqual(*before, now)
 	w.mu.Lock()
@@ -102,7 +102,7 @@ func (w *worker) noteUsage(ctx context.Context, before *destination.Usage, now d
 	w.flushUsage(ctx)
 }
 
-// flushUsage stores what noteUsage has noted. After an error, the next call tries again.
+// flushUsage stores the usage that noteUsage has noted. After an error, the next call tries again.
 func (w *worker) flushUsage(ctx context.Context) {
 	w.mu.Lock()
 	unsaved := w.unsavedUsage

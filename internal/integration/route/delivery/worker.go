@@ -19,7 +19,7 @@ const (
 	readSize   = 256     // messages that are read from a queue at a time
 )
 
-// A process is what the workers in one process share.
+// A process holds the state that the workers in one process share.
 type process struct {
 	engine Engine
 	log    *slog.Logger
@@ -41,7 +41,7 @@ type worker struct {
 	retry      atomic.Bool   // failed messages may be waiting for another attempt
 	reopen     atomic.Bool   // somebody may have mended the destination
 
-	// Of the Runner's goroutine. The worker's own may read them, because they change only while it is stopped.
+	// Owned by the Runner's goroutine. The worker's goroutine may read them, because they change only while it is stopped.
 	version string
 	limit   size               // of its queue
 	cancel  context.CancelFunc // ends receiving
@@ -51,16 +51,16 @@ type worker struct {
 	mark    mark
 	epoch   string
 
-	// Of the worker's goroutine.
+	// Owned by the worker's goroutine.
 	dest      destination.Destination // nil: not connected
 	source    destination.Source      // nil: not connected
-	committed destination.Position    // what the destination said when it was opened
+	committed destination.Position    // the destination's position when it was opened
 	opened    time.Time               // when that was
 	offset    uint64                  // of the last queued message that was handled
 	listed    map[string]bool         // the IDs in the list of failed messages when the destination was opened
 	doubt     *batch                  // the last write, if its outcome is unknown
 	attempted uint64                  // the number of the last write; unlike doubt, it outlasts a change of the job
-	unsure    bool                    // the position may not tell what the destination has: see position.go
+	unsure    bool                    // the position may not show which messages the destination has: see position.go
 	shrunk    int                     // the most messages of a batch since a write ran out of time; 0: as the Kind says
 	growAfter int                     // how many more batches keep that size
 	listFull  bool                    // the list of failed messages may be over its limits
@@ -72,7 +72,7 @@ type worker struct {
 	life      string                  // is in the IDs of messages with QoS 0
 	volatile  uint64                  // numbers them
 
-	// Of the worker's goroutine too: see blame.go.
+	// Also owned by the worker's goroutine: see blame.go.
 	refusals    int             // attempts in a row in which the destination took nothing
 	refused     int             // how many messages the last of them left in the backlog
 	refusedFull bool            // its batch had no room for more
@@ -84,8 +84,8 @@ type worker struct {
 	job      *Job
 	health   health
 	counts   Counts
-	saved    Counts // what the database has
-	told     Counts // what alerts have reported
+	saved    Counts // the counts in the database
+	told     Counts // the counts that alerts have reported
 	rate     rate
 	reopened destination.Destination // see Job.Reopens; it changes with job
 
@@ -95,7 +95,7 @@ type worker struct {
 	savedUnsent bool // the database counts messages as lost that were still to be sent again
 	unsavedLog  bool // commits has changed, though the counts may not have
 
-	unsavedUsage *placeUsage // what the database is yet to be told of the job's table
+	unsavedUsage *placeUsage // the usage of the job's table that is not stored yet
 	accepted     *Acceptance // for the next connection
 }
 
@@ -173,7 +173,7 @@ func (w *worker) Finish(_ context.Context, abort bool) {
 	w.writes, w.abort = context.WithCancel(context.Background())
 }
 
-// wake has the worker look at its list of failed messages, and try again now if it is pausing.
+// wake makes the worker check its list of failed messages, and try again now if it is pausing.
 func (w *worker) wake() {
 	w.reopen.Store(true)
 	w.retry.Store(true)

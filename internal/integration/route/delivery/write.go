@@ -14,11 +14,11 @@ const (
 	firstPause = time.Second
 	lastPause  = time.Minute
 
-	// A destination has callTimeout for each call, and for a write as much more as its size takes at slowestRate.
+	// A destination has callTimeout for each call. A write also gets the time that its size needs at slowestRate.
 	callTimeout = 30 * time.Second
 	slowestRate = 100 << 10 // bytes a second
 
-	readingSize = 100 // what a reading adds to the size of a batch
+	readingSize = 100 // the bytes that a reading adds to the size of a batch
 )
 
 // persist calls try until it succeeds, with a backoff. It fails only with errRefusesAll, or when ctx has ended.
@@ -69,7 +69,7 @@ func (w *worker) pause(ctx context.Context, d time.Duration) bool {
 func (w *worker) deliver(ctx context.Context, inputs []Input) (left []Input, err error) {
 	left = inputs
 	failed := false
-	// Without a position, what is done would be sent again after a restart, unless the backlog learns of it.
+	// Without a position, finished messages would be sent again after a restart, unless they are acknowledged to the backlog.
 	yields := func() bool {
 		return failed && len(left) < len(inputs) && !w.job.Kind.Transactional && (left[0].queued || left[0].buffered)
 	}
@@ -138,7 +138,7 @@ func (w *worker) attempt(ctx context.Context, inputs []Input) (int, error) {
 }
 
 // settleFailed deals with the messages that the destination had answered before a write failed, and
-// notes which one holds up the job. It returns what attempt does.
+// notes which message blocks the job. Its results are those of attempt.
 func (w *worker) settleFailed(ctx context.Context, b *batch, failure error) (n int, err error) {
 	delay, ok := errors.AsType[*destination.Delay](failure)
 	if !ok {
@@ -171,7 +171,7 @@ func (w *worker) written(ctx context.Context, b *batch) {
 	w.noteProgress(b)
 }
 
-// begin checks the job's rights, and opens its destination unless it is open. It first sends again what that has lost.
+// begin checks the job's rights, and opens its destination unless it is open. It first resends the messages that the destination has lost.
 func (w *worker) begin(ctx context.Context) (Stage, error) {
 	w.job.staging.Lock()
 	started := time.Now()
@@ -227,7 +227,7 @@ func (w *worker) connect(ctx context.Context) error {
 	return w.loadListed(ctx)
 }
 
-// open opens the destination. A table must still have what the job has used of it.
+// open opens the destination. A table must still have the parts that the job has used.
 func (w *worker) open(ctx context.Context, accepted *Acceptance) (err error) {
 	var expected destination.Expectation
 	table, isTable := w.dest.(destination.Table)
@@ -253,7 +253,7 @@ func (w *worker) open(ctx context.Context, accepted *Acceptance) (err error) {
 
 func (w *worker) disconnect() {
 	if w.dest != nil {
-		_ = w.dest.Close() // all that it has not confirmed is written again
+		_ = w.dest.Close() // all unconfirmed messages are written again
 		w.dest = nil
 	}
 }

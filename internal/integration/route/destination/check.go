@@ -16,7 +16,7 @@ import (
 
 var hostName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,252}$`)
 
-// Syntax says what the URL and the options of one kind may have.
+// Syntax lists the URL parameters and the options that one kind accepts.
 type Syntax struct {
 	Example    string   // a whole URL
 	Parameters []string // of the URL's query

@@ -95,7 +95,7 @@ type Config struct {
 	// Columns, if there are any, take the place of PostgreSQL's layout. Each Message then has a Row.
 	Columns []Column
 
-	// Partitions, unless it is zero, has a missing Kafka topic created with that many.
+	// Partitions, unless it is zero, causes a missing Kafka topic to be created with that many partitions.
 	Partitions int32
 
 	// Roots are trusted if Options.CA is empty. If nil, the system's are.

@@ -1,5 +1,5 @@
-// Package destination defines what a route writes to and reads from. The packages beside it
-// implement it, and package destinationtest tests them all against one contract.
+// Package destination defines the interfaces through which a route writes and reads. The packages beside it
+// implement them, and package destinationtest tests them all against one contract.
 package destination
 
 import (
@@ -68,11 +68,11 @@ type Rejection struct {
 }
 
 // Blame says how sure it is that a rejected message is at fault, and not its destination.
-// Unless it is Certain, the route decides by what becomes of the messages around it.
+// Unless it is Certain, the route decides by the outcome of the messages around it.
 type Blame int
 
 const (
-	// Certain is for what the message alone shows: it cannot be encoded, or exceeds a limit.
+	// Certain is for a fault that is evident from the message alone: it cannot be encoded, or exceeds a limit.
 	Certain Blame = iota
 	// Claimed is for an answer that blames the message. A table without a partition blames every row.
 	Claimed
@@ -80,7 +80,7 @@ const (
 	Unknown
 )
 
-// ErrNoConnections is within the error of a destination that has as many connections as it allows.
+// ErrNoConnections is wrapped by the error of a destination that has as many connections as it allows.
 var ErrNoConnections = errors.New("too many connections")
 
 // A Delay is an error with which a destination says when and how to try again.
@@ -93,14 +93,14 @@ type Delay struct {
 	At int
 	// Answered says that a write of only the messages before At would succeed, and send nothing again.
 	Answered bool
-	// Detail is what the destination has said, if that may quote a message. It is neither logged nor sent in alerts.
+	// Detail is the destination's own text, if that may quote a message. It is neither logged nor sent in alerts.
 	Detail string
 }
 
 func (d *Delay) Error() string { return d.Err.Error() }
 func (d *Delay) Unwrap() error { return d.Err }
 
-// A Batch is what one call of Write delivers.
+// A Batch holds the messages that one call of Write delivers.
 type Batch struct {
 	Messages []Message // may be empty, to move the position alone
 	Upto     Position  // committed with the messages, where there are transactions
@@ -143,8 +143,8 @@ type Record struct {
 	Properties // not checked: they may be too long for MQTT, or not UTF-8
 }
 
-// Lost is within an error of a Source that found so many records deleted before it could read them.
-// It is reported once, and the next Open goes on after them. It is 0 if their number is unknown.
+// Lost is wrapped by an error of a Source. It is the number of records that were deleted before the Source could read them,
+// or 0 if their number is unknown. It is reported once, and the next Open continues after them.
 type Lost int64
 
 func (n Lost) Error() string { return fmt.Sprintf("%d records were lost", int64(n)) }
@@ -152,7 +152,7 @@ func (n Lost) Error() string { return fmt.Sprintf("%d records were lost", int64(
 // A Source is one connection of an inbound route. What Destination says of goroutines, contexts
 // and errors holds here too.
 type Source interface {
-	// Open connects. Reading goes on after the last commit. A new route starts with what is written after its first Open.
+	// Open connects. Reading continues after the last commit. A new route starts with the records written after its first Open.
 	Open(ctx context.Context) error
 
 	// Read waits for at least one record.
@@ -187,7 +187,7 @@ type Kind struct {
 	// Check returns an errs.Invalid that says what is wrong with c. It makes no connection, and needs neither Route nor Dial.
 	Check func(c Config) error
 
-	// Probe connects without changing anything, and returns a sentence on what that has shown. It is nil if Open changes nothing.
+	// Probe connects without changing anything, and returns a sentence that describes the result. It is nil if Open changes nothing.
 	Probe func(ctx context.Context, c Config) (string, error)
 
 	// NeedsReadings reports whether Write uses Message.Readings.

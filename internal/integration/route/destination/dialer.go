@@ -100,13 +100,13 @@ func (c *trackedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// Quote makes another server's words fit to be shown and stored: one short line, without the secret.
+// Quote prepares another server's text for display and storage: one short line, without the secret.
 func (c Config) Quote(text string) string {
 	return safetext.Line(safetext.JoinLines(c.maskSecret(text)), maxReason)
 }
 
-// maskSecret replaces the secret in text. It leaves alone what readers could fill in, and so learn the
-// secret from: a part of the route's public settings, or a few letters of a longer word.
+// maskSecret replaces the secret in text. It does not mask a part of the route's public settings, or a few letters of
+// a longer word, because readers could guess the masked text and so learn the secret.
 func (c Config) maskSecret(text string) string {
 	const mask, shortSecret = "[secret]", 8
 	secret := c.Secret.Reveal()
@@ -124,7 +124,7 @@ func (c Config) maskSecret(text string) string {
 	return word.ReplaceAllString(text, "${1}"+mask+"${2}")
 }
 
-// Explain gives an error of a connection to product a message for the route's owner.
+// Explain adds a message for the route's owner to an error of a connection to product.
 // It returns nil for nil, and keeps the message of an error that has one.
 func (c Config) Explain(product string, err error) error {
 	if err == nil || errs.Message(err) != "" {

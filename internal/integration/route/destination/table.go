@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-// A Table is a Destination that others can change under a route, and that can tell what it holds.
+// A Table is a Destination that others can change while a route uses it, and that can report its contents.
 type Table interface {
 	Destination
 
-	// Expect says what the route has used before. Open then fails with a *Change, and alters nothing, if a part of that is gone.
+	// Expect sets the parts that the route has used before. Open then fails with a *Change, and alters nothing, if one of them is gone.
 	Expect(Expectation)
 
-	// Usage returns what the open destination uses.
+	// Usage returns the parts that the open destination uses.
 	Usage() Usage
 
 	// Find returns which of the messages with these IDs the open destination has. It need not look at rows
@@ -27,7 +27,7 @@ type Table interface {
 // ErrCannotFind is the error of Table.Find for a table without readable ids, or one that takes too long to search.
 var ErrCannotFind = errors.New("the table cannot be searched for ids")
 
-// Usage is what a route uses of a Table. It is stored.
+// Usage lists the parts of a Table that a route uses. It is stored.
 type Usage struct {
 	Object  string                `json:"object"`  // identifies the table also under another name
 	Columns map[string]ColumnType `json:"columns"` // those that the route fills
@@ -41,7 +41,7 @@ type ColumnType struct {
 	Modifier int    `json:"modifier"` // such as a length or a precision
 }
 
-// An Expectation is what a route has used of a Table before.
+// An Expectation describes the parts of a Table that a route has used before.
 type Expectation struct {
 	Usage    *Usage   // nil: the route has never opened this table, and may create it
 	Earlier  *Usage   // of the place that the route had before, which may be the same table under another name

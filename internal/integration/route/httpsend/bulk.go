@@ -8,7 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 )
 
-// A result is what _bulk_docs says about one document.
+// A result is the answer of _bulk_docs about one document.
 type result struct {
 	ID, Error string
 	Reason    any // a validation function may throw any value
@@ -44,7 +44,7 @@ func (r Request) readResults(body []byte) (o outcome) {
 	return o
 }
 
-// maxUnknown is how often a document is sent that fails with an error we do not know.
+// maxUnknown is how often a document is sent if it fails with an unknown error.
 // A validation function may throw anything, and must not block the queue for ever.
 const maxUnknown = 8
 

@@ -25,9 +25,9 @@ const (
 	steadyRequests = 20
 )
 
-// A Poster is the destination of a route that posts all messages to one address. It finds those
-// that the receiver refuses by halving. Use the same one after an error: it remembers what the
-// receiver has answered, so one that limits its rate does not get the same messages again and again.
+// A Poster is the destination of a route that posts all messages to one address. It finds the messages that the
+// receiver refuses by bisection. Reuse the same Poster after an error: it remembers the receiver's answers,
+// so a receiver that limits its rate does not get the same messages again and again.
 type Poster struct {
 	Web       *safehttp.Client
 	Config    destination.Config
@@ -191,7 +191,7 @@ func (p *Poster) shrink(messages int) {
 	p.steady = 0
 }
 
-// textOf returns what the receiver has said, without the secret parts of its address.
+// textOf returns the text of the receiver's answer, without the secret parts of its address.
 func (p *Poster) textOf(answer safehttp.Answer) string {
 	text := strings.TrimSpace(string(answer.Body))
 	if location := answer.Header.Get("Location"); location != "" && answer.Status/100 == 3 {

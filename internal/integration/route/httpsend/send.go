@@ -21,7 +21,7 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 )
 
-// A Request is an HTTP request, with what is needed to understand its answer.
+// A Request is an HTTP request, with the data that is needed to interpret its answer.
 type Request struct {
 	safehttp.Request
 	Done int // a status that means it was done before; 0: none
@@ -65,8 +65,8 @@ func Basic(user, password string) string {
 type Plan func([]destination.Message) iter.Seq2[Request, error]
 
 // A Sender is a destination for actions and connectors, whose Plan may send a message to several addresses.
-// Use the same one after an error: it remembers how
-// far it came with its batch, so a receiver that limits its rate does not get the same messages again and again.
+// Reuse the same Sender after an error: it remembers its progress within the batch,
+// so a receiver that limits its rate does not get the same messages again and again.
 type Sender struct {
 	Web  *safehttp.Client
 	Plan Plan
@@ -237,7 +237,7 @@ func (r Request) judge(answer safehttp.Answer) (o outcome) {
 		if len(r.Parts) == 1 {
 			return outcome{refused: r.refusals(reason + " to message " + r.Parts[0].ID)}
 		}
-		for _, p := range r.Parts { // one bad message must not take the others with it
+		for _, p := range r.Parts { // one bad message must not make the others fail
 			o.next = append(o.next, r.With(p))
 		}
 		return o

@@ -57,7 +57,7 @@ func (w *writer) resolveConflicts(ctx context.Context, messages []destination.Me
 	return final, nil
 }
 
-// mayBeConflict keeps a passing fault of the server from renaming a field. Some versions answer a conflict with 500.
+// mayBeConflict keeps a temporary fault of the server from renaming a field. Some versions answer a conflict with 500.
 func mayBeConflict(r destination.Rejection) bool {
 	return r.Blame == destination.Claimed || r.Blame == destination.Unknown && strings.Contains(r.Reason, "conflict")
 }

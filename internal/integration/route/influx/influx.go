@@ -97,7 +97,7 @@ type writer struct {
 	config destination.Config
 	dialer *destination.Dialer
 
-	conflicts map[channelType]bool // what InfluxDB takes only under its fallbackName
+	conflicts map[channelType]bool // the fields that InfluxDB accepts only under their fallbackName
 
 	// Open sets the rest.
 	transport *http.Transport // unlike a client, it follows no redirect

@@ -22,7 +22,7 @@ var (
 	textEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\\n`, "\r", `\\r`)
 )
 
-// checkName refuses what line protocol cannot escape in a tag or in a field's name.
+// checkName refuses the characters that line protocol cannot escape in a tag or in a field's name.
 func checkName(name string) error {
 	if name == "" || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
 		return errors.New("is empty, or has a control character or invalid UTF-8")

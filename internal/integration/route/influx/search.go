@@ -16,8 +16,8 @@ import (
 // probes is how many messages are tried alone before an error of the server counts for all.
 const probes = 8
 
-// send writes parts. InfluxDB does not say which lines it has refused, so after a refusal both halves
-// are sent again. What it took the first time is overwritten with the same. works says that it has just taken a line.
+// send writes parts. InfluxDB does not say which lines it has refused, so after a refusal both halves are sent again.
+// Lines that it accepted the first time are overwritten with the same data. works says that it has just accepted a line.
 func (w *writer) send(ctx context.Context, parts []part, works bool) ([]destination.Rejection, error) {
 	var body []byte
 	for _, p := range parts {
@@ -41,7 +41,7 @@ func (w *writer) send(ctx context.Context, parts []part, works bool) ([]destinat
 			return w.reject(parts, a, blame), err
 		}
 	}
-	// One request after another would not get through a batch of bad messages within a route's time limit.
+	// Sequential requests would not get through a batch of bad messages within a route's time limit.
 	var halves sync.WaitGroup
 	var first []destination.Rejection
 	var firstErr error

@@ -24,13 +24,13 @@ const dialTime = 10 * time.Second
 
 var errUnexpectedAnswer = errs.E(errs.Unavailable, "Kafka's answer lacks what was asked for")
 
-// A connection is what a writer and a source share: a client, and the route's consumer group.
+// A connection is the part that a writer and a source share: a client, and the route's consumer group.
 type connection struct {
 	config destination.Config
 	dialer *destination.Dialer
 	id     string // of the consumer group and of transactions
 
-	// life ends the client. It retries without end, and ignores the context of records whose outcome is unknown.
+	// life ends the client, which otherwise retries without end, and ignores the context of records whose outcome is unknown.
 	life context.Context
 	end  context.CancelCauseFunc
 

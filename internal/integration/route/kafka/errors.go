@@ -24,7 +24,7 @@ const withoutTransactions = "for a service without transactions, set delivery to
 var retriedBatch = regexp.MustCompile(`retrying@[-\d,]+\(([A-Z_]+: [^}]*)\)}`)
 
 // A refusalLog keeps the last refusal that was followed by another attempt. It is a kgo.Logger,
-// because the client retries refused records until its time is up, and tells only its log why.
+// because the client retries refused records until its time is up, and reports the reason only to its log.
 type refusalLog struct {
 	last atomic.Pointer[error]
 }
@@ -66,7 +66,7 @@ func (c *connection) quote(text string) string {
 	return c.config.Quote(text)
 }
 
-// explain gives the error of a call a message for the route's owner.
+// explain adds a message for the route's owner to the error of a call.
 func (c *connection) explain(err error) error {
 	if err == nil {
 		return nil

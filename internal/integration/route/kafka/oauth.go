@@ -95,7 +95,7 @@ func (c *connection) token(ctx context.Context) (string, error) {
 	if err != nil {
 		err = c.explainToken(err)
 		if ctx.Err() == nil {
-			c.end(err) // the client would ask again at once, and keep the reason to itself
+			c.end(err) // the client would retry at once, and not report the reason
 		}
 		return "", err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
-// The headers of a record. A user property keeps its name, unless that could pass for one of these.
+// The headers of a record. A user property keeps its name, unless the name could be mistaken for one of these.
 const (
 	idHeader              = "keepmq-id"
 	routeHeader           = "keepmq-route"
@@ -75,7 +75,7 @@ func toRecord(route string, m *destination.Message) *kgo.Record {
 	return r
 }
 
-// size returns at least the bytes of a batch that has only r, before compression.
+// size returns an upper bound for the bytes of a batch that has only r, before compression.
 func size(r *kgo.Record) int {
 	n := recordOverhead + len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {
@@ -84,7 +84,7 @@ func size(r *kgo.Record) int {
 	return n
 }
 
-// fromRecord returns what an inbound route gets of a record.
+// fromRecord converts a Kafka record for an inbound route.
 func fromRecord(r *kgo.Record) destination.Record {
 	in := destination.Record{ID: fmt.Sprintf("%s:%d:%d", r.Topic, r.Partition, r.Offset), Key: string(r.Key), Time: r.Timestamp, Payload: r.Value}
 	for _, h := range r.Headers {

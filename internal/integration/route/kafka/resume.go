@@ -12,10 +12,10 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 )
 
-// Kafka deletes a group's offsets with their topic, and when the group has been idle for long. To tell
-// these from each other and from a new route, a source remembers which topic it has read.
+// Kafka deletes a group's offsets with their topic, and when the group has been idle for long. To distinguish
+// these cases from each other and from a new route, a source remembers which topic it has read.
 
-// A topicIdentity tells a topic from an earlier one of the same name.
+// A topicIdentity distinguishes a topic from an earlier one of the same name.
 type topicIdentity struct {
 	Cluster string `json:"cluster"`
 	Name    string `json:"name"`
@@ -33,14 +33,14 @@ func identityOf(name string, response *kmsg.MetadataResponse) topicIdentity {
 	return identity
 }
 
-// sourceState is what a source keeps in Config.State.
+// sourceState is the data that a source keeps in Config.State.
 type sourceState struct {
 	Topic topicIdentity `json:"topic"`
 	// Generation counts how often offsets have started over. It keeps the IDs of records unique.
 	Generation int `json:"generation,omitempty"`
 }
 
-// A resumption is what has happened since a source last read.
+// A resumption classifies the changes since a source last read.
 type resumption int
 
 const (
@@ -60,13 +60,13 @@ func resumptionOf(before, now topicIdentity, hasOffsets bool) resumption {
 		return continued
 	case before.Name != now.Name:
 		return firstRead
-	case sameName && !hasIDs: // it cannot be told, and a repeat is better than a loss
+	case sameName && !hasIDs: // the cases cannot be distinguished, and a duplicate is better than a loss
 		return recreated
 	}
 	return forgotten
 }
 
-// report returns what the route's owner must know, or nil.
+// report returns an error that the route's owner must see, or nil.
 func (r resumption) report() error {
 	switch r {
 	case recreated:

@@ -17,7 +17,7 @@ type search struct {
 	window  int   // how many were sent last
 }
 
-// putBack takes back the messages of a refusal that does not tell which of them is bad.
+// putBack returns messages to the queue after a refusal that does not say which of them is bad.
 func (s *search) putBack(indexes []int) {
 	s.waiting = slices.Concat(indexes, s.waiting)
 	s.window = len(indexes)
@@ -36,7 +36,7 @@ func (s *search) next(refused bool) []int {
 	return indexes
 }
 
-// A refusal is what one partition has not taken of the records that were sent together.
+// A refusal lists the records that one partition has not accepted, out of those that were sent together.
 type refusal struct {
 	sent    int   // how many went to the partition
 	indexes []int // of the messages that failed
@@ -64,7 +64,7 @@ func refusalsOf(indexes []int, records []kgo.Record, results []error) (map[int32
 	return refusals, nil
 }
 
-// isAboutRecord reports whether Kafka refused a batch for what is in it, and has stored nothing of it.
+// isAboutRecord reports whether Kafka refused a batch because of its content, and has stored nothing of it.
 func isAboutRecord(err error) bool {
 	answer, _ := errors.AsType[*kerr.Error](err)
 	return answer == kerr.MessageTooLarge || answer == kerr.RecordListTooLarge || answer == kerr.InvalidRecord || answer == kerr.InvalidTimestamp

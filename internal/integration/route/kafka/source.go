@@ -175,7 +175,7 @@ func (s *source) Read(ctx context.Context) (records []destination.Record, err er
 // poll waits for records until the next refresh is due.
 func (s *source) poll(ctx context.Context) ([]destination.Record, error) {
 	if time.Since(s.refreshed) >= refreshTime {
-		// Read has no time limit, so this is also what notices that the cluster has gone.
+		// Read has no time limit, so this refresh also detects that the cluster has gone.
 		limited, cancel := context.WithTimeout(ctx, refreshTime)
 		defer cancel()
 		if err := s.refresh(limited); err != nil {

@@ -23,11 +23,11 @@ import (
 
 const (
 	// Bytes of a batch of records.
-	defaultLimit = 1_000_012 // of a broker that does not tell its own
+	defaultLimit = 1_000_012 // of a broker that does not report its own
 	minLimit     = 512
 	maxLimit     = 64 << 20
 
-	// transactionTime is how long the open transaction of a route that has died holds up the topic's consumers.
+	// transactionTime is how long the open transaction of a dead route blocks the topic's consumers.
 	transactionTime = time.Minute
 )
 
@@ -124,7 +124,7 @@ func (w *writer) open(ctx context.Context) (destination.Position, error) {
 	return destination.Position(stored), nil
 }
 
-// readLimit returns the largest batch that the topic takes. The user need not be allowed to ask.
+// readLimit returns the size of the largest batch that the topic accepts. The user does not need the permission to ask for it.
 func (w *writer) readLimit(ctx context.Context) (int32, error) {
 	const name = "max.message.bytes"
 	request := kmsg.NewPtrDescribeConfigsRequest()
@@ -292,7 +292,7 @@ func (t *transaction) leaveOutLarge(ctx context.Context) ([]int, error) {
 	if len(t.rejections) == 0 {
 		return fitting, nil
 	}
-	// Its owner may have followed that advice. The client cannot change its limit.
+	// The route's owner may have followed that advice. The client cannot change its limit.
 	present, err := t.readLimit(ctx)
 	if err == nil && present > limit {
 		return nil, errs.E(errs.Unavailable, "the topic's max.message.bytes has changed; the route connects again")

@@ -12,7 +12,7 @@ const maxColumns = 100
 
 var (
 	columnName = regexp.MustCompile(`^[a-z_][a-z0-9_]{0,62}$`)
-	// columnType lists all that may become a part of CREATE TABLE.
+	// columnType matches all types that may become a part of CREATE TABLE.
 	columnType = regexp.MustCompile(`(?i)^(smallint|integer|int|bigint|real|float|double precision|numeric|decimal|boolean|text|` +
 		`char|character|varchar|character varying|date|time|timestamp|timestamptz|json|jsonb|uuid)` +
 		`( ?\(\d{1,5}(, ?\d{1,3})?\))?( with(out)? time zone)?$`)

@@ -120,8 +120,8 @@ func quote(name string) string {
 	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
 }
 
-// neutralSettings overrides all that pgx would take from this process's environment and home folder, and
-// keeps it from opening the files that they name. Those are the operator's, and a route is a user's.
+// neutralSettings overrides all settings that pgx would read from this process's environment and home folder, and
+// keeps it from opening the files that they name. Those belong to the operator, but a route belongs to a user.
 const neutralSettings = `host=none port=5432 dbname=none user=none password=none passfile='' connect_timeout=0
 	sslmode=disable sslrootcert='' sslcert='' sslkey='' sslpassword='' sslcertmode=disable sslnegotiation=postgres sslsni=1
 	target_session_attrs=any min_protocol_version=3.0 max_protocol_version=3.0 channel_binding=prefer require_auth=''`

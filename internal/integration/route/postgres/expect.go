@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 )
 
-// This file compares the database with what the route has used of it before.
+// This file compares the database with the parts that the route has used before.
 
 // Expect is part of destination.Table.
 func (w *writer) Expect(e destination.Expectation) { w.expected = e }
@@ -43,7 +43,7 @@ func (c *comparison) add(part, format string, arguments ...any) {
 	c.Reasons = append(c.Reasons, fmt.Sprintf(format, arguments...))
 }
 
-// checkExpected fails with a destination.Change that names all that is gone, so that the owner decides only once.
+// checkExpected fails with a destination.Change that names all missing parts, so that the owner decides only once.
 func (w *writer) checkExpected(ctx context.Context, found schema) error {
 	c := comparison{accepted: w.expected.Accepted}
 	if err := w.compareTable(ctx, &c, found); err != nil {
@@ -103,7 +103,7 @@ func (w *writer) compareColumns(c *comparison, present map[string]baseType) {
 	}
 }
 
-// isAtLeast reports whether a type is an earlier one, or that with a greater length or precision.
+// isAtLeast reports whether a type equals an earlier one, or differs only by a greater length or precision.
 func (t baseType) isAtLeast(before destination.ColumnType) bool {
 	if t.name != before.Name {
 		return false
@@ -115,7 +115,7 @@ func (t baseType) isAtLeast(before destination.ColumnType) bool {
 }
 
 // findRenamed returns the present name of the table that the route has used, or "" if it is gone.
-// Another server may have given its number to any table, so that must also have the columns.
+// Another server may have given the same OID to any table, so the table must also have the columns.
 func (w *writer) findRenamed(ctx context.Context) (string, error) {
 	const q = `SELECT CASE WHEN n.nspname = current_schema() AND cardinality(parse_ident($3)) = 1 THEN '' ELSE n.nspname || '.' END || c.relname
 		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace

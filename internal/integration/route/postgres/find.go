@@ -72,7 +72,7 @@ func (w *writer) find(ctx context.Context, ids []string, since time.Time) (map[s
 	return found, nil
 }
 
-// storedIDs returns what the column id holds in the first row of each message, and its type. It returns nil if there is no such column.
+// storedIDs returns the value of the column id in the first row of each message, and its type. It returns nil if there is no such column.
 func (w *writer) storedIDs(ids []string) (values []string, cast string) {
 	i := slices.IndexFunc(w.encoder.columns, func(c column) bool { return c.name == "id" })
 	if i < 0 || len(w.config.Columns) > 0 {

@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 )
 
-// This file has what the test of a destination finds out about a table that exists.
+// This file has the checks that the test of a destination makes on an existing table.
 
 // columnsQuery lists all of a table's columns: whether a row needs a value for it, and whether the user may give one.
 const columnsQuery = `SELECT a.attname, (a.attnotnull OR t.typnotnull) AND NOT a.atthasdef AND a.attidentity = '' AND t.typdefault IS NULL,
@@ -25,7 +25,7 @@ const rewritesQuery = `SELECT 1 FROM pg_class c WHERE c.oid = to_regclass($1) AN
 // sometimesNull are the columns of the layouts that have no value for some messages.
 var sometimesNull = []string{"device_type", "device", "payload_bytes", "properties", "text", "digits"}
 
-// findings returns sentences on all that the table would not store as the route sends it. It fails if the table would take no row.
+// findings describes in sentences all data that the table would not store as the route sends it. It fails if the table would accept no row.
 func (w *writer) findings(ctx context.Context) ([]string, error) {
 	var all []string
 	if unstored := w.Usage().Unstored; len(unstored) > 0 {

@@ -27,7 +27,7 @@ var shortest = map[string]int{"time": len("2026-01-01T00:00:00Z"), "id": 22, "re
 // longest is how many characters a column's values have at most, if there is such a number.
 var longest = map[string]int{"time": len("2026-01-01T00:00:00.000000Z"), "id": 64, "retain": len("false"), "qos": 1, "nanos": 3, "digits": 20}
 
-// fitOf judges the type of a column. A type of which it knows nothing takes some values: only PostgreSQL can tell which.
+// fitOf judges the type of a column. An unknown type is assumed to accept some values: only PostgreSQL can tell which.
 func (w *writer) fitOf(column string, t baseType) fit {
 	switch {
 	case len(w.config.Columns) > 0, t.name == "bytea": // columns that the user has named get the user's values
@@ -82,7 +82,7 @@ func (t baseType) fitOfTime() fit {
 	return t.fitAmong()
 }
 
-// fitAmong is for values that only the named types take, among the usual ones that are not texts.
+// fitAmong is for values that, among the usual types other than texts, only the named types accept.
 func (t baseType) fitAmong(names ...string) fit {
 	switch {
 	case slices.Contains(names, t.name):

@@ -97,7 +97,7 @@ func (w *writer) endEarlierWriters(ctx context.Context) error {
 	return err
 }
 
-// A schema is what the database has of a route's tables.
+// A schema describes a route's tables as they exist in the database.
 type schema struct {
 	object       string              // the OID of the route's table; empty if that is missing
 	types        map[string]baseType // of its columns
@@ -120,7 +120,7 @@ func (w *writer) readSchema(ctx context.Context) (found schema, err error) {
 	return found, err
 }
 
-// createTables creates what is missing. It leaves the rest alone, because IF NOT EXISTS needs the right to create.
+// createTables creates the missing tables. It skips the others, because IF NOT EXISTS needs the right to create.
 func (w *writer) createTables(ctx context.Context, found schema) error {
 	var statements []string
 	if !found.hasPositions {

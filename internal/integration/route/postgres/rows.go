@@ -14,7 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
-// A row is what the columns take their values from.
+// A row holds the data from which the columns take their values.
 type row struct {
 	*destination.Message
 	time    time.Time

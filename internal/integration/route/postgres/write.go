@@ -101,7 +101,7 @@ func (w *writer) begin(ctx context.Context, upto destination.Position) error {
 	add(fmt.Sprintf(`SELECT pg_advisory_xact_lock_shared(%d, %d), set_config('idle_in_transaction_session_timeout', '2min', true)`, writeLock, w.lockKey()))
 	// The route forgets a message after the commit, so that must have reached the disk.
 	add(`SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'`)
-	// A deferred constraint would fail the commit, which does not tell which message broke it.
+	// A deferred constraint would fail the commit, which does not show which message broke it.
 	add("SET CONSTRAINTS ALL IMMEDIATE")
 	// Behind a pooler, a connection can outlast a failover to a replica that lacks the last commit.
 	unmoved := ""

@@ -42,7 +42,7 @@ func isTooLarge(err error) bool {
 	return answer.Code == minio.EntityTooLarge || answer.StatusCode == http.StatusRequestEntityTooLarge
 }
 
-// explain gives an error the service's own words, and a remedy if one is known.
+// explain adds the service's own text to an error, and a remedy if one is known.
 func (w *writer) explain(err error) error {
 	answer, ok := errors.AsType[minio.ErrorResponse](err)
 	if !ok {

@@ -127,7 +127,7 @@ func (w *writer) Open(ctx context.Context) (destination.Position, error) {
 	return destination.Position{}, w.explain(err)
 }
 
-// useRegion makes the client. Without a region, that asks for the bucket's location.
+// useRegion makes the client. Without a region, the client asks for the bucket's location.
 func (w *writer) useRegion(region string) error {
 	host, err := endpoint(w.config)
 	if err != nil {
