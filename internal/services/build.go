@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/automation"
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/bulk"
 	"github.com/keepmq/keepmq/internal/device/command"
 	"github.com/keepmq/keepmq/internal/device/desired"
@@ -17,9 +18,11 @@ import (
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/device/twin"
 	"github.com/keepmq/keepmq/internal/edge/hub"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/applications"
 	"github.com/keepmq/keepmq/internal/iam/branding"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/incident"
 	"github.com/keepmq/keepmq/internal/incident/accesslog"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
@@ -448,4 +451,36 @@ func (s *Set) buildIncidents() {
 	s.Incidents.AddWays(s.LocalNetworks.Ways())
 	s.Incidents.AddWays(s.Manage.Ways())
 	s.Incidents.AddWays(s.Forwarding.Ways())
+}
+
+// latestValues lets the inventory, which lies below the history, sort by readings.
+type latestValues struct{ history *history.Service }
+
+// each is inventory.Config.Latest. It refuses a channel without readings, so that a list by name does not pass for a ranking.
+func (l latestValues) each(ctx context.Context, a iam.Actor, org auth.OrgID, channel string, visit func(string, inventory.Value)) error {
+	reader, err := l.history.Reader(ctx, a, org)
+	if err != nil {
+		return err
+	}
+	fleet, err := reader.Fleet(ctx, selector.Selector{})
+	if err != nil {
+		return err
+	}
+	found := false
+	err = fleet.Latest(ctx, channel, func(some []tsdb.Latest) error {
+		for i := range some {
+			switch last := &some[i].Last; {
+			case last.Count > 0:
+				visit(some[i].Source, inventory.Value{Number: last.Mean()})
+			case last.Time != 0:
+				visit(some[i].Source, inventory.Value{Text: last.Text, IsText: true})
+			}
+			found = true
+		}
+		return nil
+	})
+	if err == nil && !found {
+		return errs.E(errs.Invalid, "sort: no device has the channel %.60q; keepmq history list shows the channels", channel)
+	}
+	return err
 }

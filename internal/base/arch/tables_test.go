@@ -13,8 +13,10 @@ import (
 )
 
 // wholeDatabase are the folders that create, protect or copy all tables alike.
-var wholeDatabase = []string{"internal/storage/store/migrations", "internal/storage/store/dump", "internal/storage/store/sqlite", "internal/operations/personal",
-	"internal/operations/erasure"}
+var wholeDatabase = []string{
+	"internal/storage/store/migrations", "internal/storage/store/dump", "internal/storage/store/sqlite",
+	"internal/operations/personal", "internal/operations/erasure",
+}
 
 // foreignUses are the files that still name tables of other packages. Never add to it.
 var foreignUses = map[string]string{
