@@ -26,7 +26,7 @@ const (
 const (
 	// returnTime is how long balancing waits for the emptier nodes to gain a client.
 	returnTime = 20 * time.Second
-	// minUnreturned is how many clients it may disconnect meanwhile, unless those of two seconds are more.
+	// minUnreturned is how many clients it may disconnect during that wait. If twice the rate is more, that is the limit.
 	minUnreturned = 30
 	// outcomeTime bounds the wait for the audit record of a run's end, which an interrupt does not cancel.
 	outcomeTime = 5 * time.Second
@@ -57,20 +57,20 @@ func (r balanceRecord) String() string {
 type Shedding struct {
 	Node   uint64
 	Most   int           // clients to disconnect
-	Keep   int           // the fewest clients that it is left with
-	MinAge time.Duration // of a connection, so that no client is disconnected twice
-	Gap    time.Duration // between two
+	Keep   int           // the node keeps at least this many clients
+	MinAge time.Duration // younger connections stay, so that no client is disconnected twice
+	Gap    time.Duration // the pause between two disconnections
 }
 
-// A ClientBalance is how far BalanceClients has come.
+// A ClientBalance reports the progress of BalanceClients.
 type ClientBalance struct {
 	Disconnected int            `json:"disconnected"`
 	Clients      map[uint64]int `json:"clients"`            // by node
 	LeftOut      []uint64       `json:"left_out,omitempty"` // the nodes that cannot take clients now
 }
 
-// BalanceClients evens out the clients of the storing nodes, and then those of the brokers, which may be
-// behind another load balancer. It disconnects at most rate clients a second, and calls progress after each.
+// BalanceClients evens out the clients of the storing nodes, and then those of the brokers, which may be behind
+// another load balancer. It disconnects at most rate clients a second, and calls progress after each second.
 func (c *Client) BalanceClients(ctx context.Context, rate int, progress func(ClientBalance)) (ClientBalance, error) {
 	b := &clientBalancer{rate: rate, began: time.Now(), status: c.Status, progress: progress}
 	b.shed = func(ctx context.Context, s Shedding) (int, error) { return shedClients.Call(ctx, c.link, s) }
@@ -118,7 +118,7 @@ func (b *clientBalancer) even(ctx context.Context, role string) error {
 	if err != nil || len(nodes) < 2 {
 		return err
 	}
-	// The mean stays that of the start, since clients that are on their way are counted nowhere.
+	// Keep the mean from the start, because no node counts the clients that are reconnecting.
 	mean := meanClients(nodes)
 	leastLacking, gained, unreturned := math.MaxInt, time.Now(), 0
 	allowance := max(2*b.rate, minUnreturned)
@@ -190,7 +190,7 @@ func (b *clientBalancer) step(ctx context.Context, nodes []health.Node, mean, mo
 	return sum, nil
 }
 
-// whyUneven ends a run that gets no further. It returns nil if the mean has only changed meanwhile.
+// whyUneven returns the error for a run that makes no progress, or nil if the nodes are even around a mean that has changed.
 func (b *clientBalancer) whyUneven(nodes []health.Node, unreturned int) error {
 	if unreturned == 0 && isEven(nodes, meanClients(nodes)) {
 		return nil

@@ -18,11 +18,11 @@ const (
 	keepForLagging = 64 << 20
 	keepForCopying = 512 << 20 // a snapshot is useless without the entries that follow it
 	entryOverhead  = 128
-	// maxStall is how long a follower that takes no entries, as with a full disk, counts as catching up.
+	// maxStall is how long a follower still counts as catching up while it accepts no entries, as with a full disk.
 	maxStall = time.Minute
 )
 
-// A match is how far a follower has the log, and since when.
+// A match is the index up to which a follower has the log, and the time since which it has been there.
 type match struct {
 	index uint64
 	since time.Time
@@ -43,7 +43,7 @@ func (g *Group) compactIfDue() {
 		})
 		g.call(g.life, func() {
 			g.compacting, g.compacted = false, time.Now()
-			if synced && at.index > g.stored.Base.GetIndex() { // a snapshot may have come between
+			if synced && at.index > g.stored.Base.GetIndex() { // a snapshot may have been installed meanwhile
 				g.stored.Base = at.metadata()
 				g.rewriteLog()
 				g.trimMemory(at.index)

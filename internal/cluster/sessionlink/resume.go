@@ -39,7 +39,8 @@ const roundSize = 256
 // eagerSubscribers is how many clean subscribers the first round resumes. A few cost less than asking about every topic.
 const eagerSubscribers = roundSize
 
-// mayDefer is false for the members of a shared subscription, among which the leader chooses by their holders.
+// mayDefer is false for a member of a shared subscription, since the leader chooses among the members by their holders.
+// It is also false for the server's own sessions.
 func (s *session) mayDefer() bool {
 	for _, sub := range s.subscriptions {
 		if sub.Group != "" {
@@ -115,7 +116,7 @@ func (g *group) resumeAny() {
 	}
 }
 
-// resumeNeeded resumes those of the sessions that the node has. mu is held.
+// resumeNeeded resumes the deferred session that n names, and the deferred clean subscribers of its topic. mu is held.
 func (g *group) resumeNeeded(n need) {
 	g.resumeIfDeferred(g.deferred[n.Session])
 	if tree := g.deferredClean[n.Org]; tree != nil {
