@@ -79,7 +79,7 @@ func copyAnonymously(ctx context.Context, src *backup.Source, originalDir, copyD
 // silentNode returns a node that is never run, so that it opens no port and connects to nothing.
 func silentNode(dir string) *single {
 	c := config.Default()
-	c.Data, c.HTTPS.URL = dir, "https://localhost" // without a port, it cannot tell its address
+	c.Data, c.HTTPS.URL = dir, "https://localhost" // no port is open, so the node cannot derive its URL
 	return newSingle(newNode(c, "", silentLog()))
 }
 

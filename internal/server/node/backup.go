@@ -11,14 +11,14 @@ import (
 	"github.com/keepmq/keepmq/internal/pki/ca"
 )
 
-// notCopied is what a backup takes from a snapshot, or a restored server makes for itself.
+// notCopied lists the files that a backup does not copy: it reads them from a snapshot, or a restored server creates its own.
 var notCopied = []string{
 	sqliteFile + "*", messagesFolder, historyFolder, artifactsFolder, auditTailFile, storeMark, welcomeFile,
 	clusterFolder + "*", certificatesFile, peerFilePrefix + "*", "format", "lock", "reserve", "damaged", "edge",
 	"*.new", "lost+found", lockedFile, stampFile,
 }
 
-// readmit lets a device in whose certificate was renewed after the backup that was restored.
+// readmit admits a device whose certificate was renewed after the restored backup was made.
 func (n *Node) readmit(ctx context.Context, org auth.OrgID, cert *x509.Certificate) {
 	// Certificates are backdated, and the old server may have run a little longer.
 	gap, ok := n.services.Backups.Gap(org)

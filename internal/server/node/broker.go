@@ -30,19 +30,19 @@ type frontPart interface {
 	run(context.Context) error
 	// ready returns why no client can be served, or nil.
 	ready() error
-	// refreshKeys returns when messages are sealed with the stored key of org or, for "", with all stored keys.
+	// refreshKeys returns once the front seals messages with the stored key of org. An empty org means all organisations.
 	refreshKeys(ctx context.Context, org auth.OrgID) error
-	// drain calls Node.drain with the time that this front can afford.
+	// drain calls Node.drain with the time limit that suits this front.
 	drain(ctx context.Context, clientsGone func()) error
 }
 
 // frontClients are the ways in which control brings clients to a front, and watches them.
 type frontClients interface {
-	// serve takes the MQTT clients of the HTTPS port.
+	// serve accepts the MQTT clients of the HTTPS port.
 	serve(context.Context, net.Listener) error
-	// serveBrowser takes a browser that speaks MQTT at the console's address.
+	// serveBrowser serves a browser that speaks MQTT at the console's address.
 	serveBrowser(http.ResponseWriter, *http.Request)
-	// ownClient says how control connects, as any client does.
+	// ownClient returns the settings with which control connects as an ordinary client.
 	ownClient() client.Config
 	observe(*broker.Observer, packettrace.Watch) (stop func())
 }

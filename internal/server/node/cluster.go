@@ -34,7 +34,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// What the leaders of groups offer to other nodes.
+// The services that the leaders of groups offer to other nodes.
 const (
 	serviceFront    = "front" // control group
 	serviceHTTPS    = "https"
@@ -75,7 +75,7 @@ type Member struct {
 	peers, web   net.Listener
 	engines      sync.Map    // group number to *embedded.Engine
 	hosts        sync.Map    // group number to *sessionlink.Host
-	started      atomic.Bool // it has been ready
+	started      atomic.Bool // the node has been ready at least once
 	controlWeb   atomic.Pointer[inlet]
 	latest       atomic.Pointer[lastevent.Service] // nil unless control runs here
 }
@@ -216,9 +216,9 @@ func (m *Member) openCluster(ctx context.Context) error {
 	return err
 }
 
-// Run serves until ctx ends. It then hands its groups to other nodes, disconnects its
-// clients, and closes. It calls ready once, when it first serves clients or stands by. With rescue, it
-// first does what Node.Rescue does.
+// Run serves until ctx ends. It then hands its groups to other nodes, disconnects its clients, and closes.
+// It calls ready once, when it first serves clients or becomes a standby. If rescue is set, it first
+// rescues the first administrator, as Node.Rescue does.
 func (m *Member) Run(ctx context.Context, rescue bool, ready func(Ready) error) error {
 	return runWatched(ctx, m.health, m.folder, func(ctx context.Context) error { return m.run(ctx, rescue, ready) })
 }
@@ -266,7 +266,7 @@ func (m *Member) dialSessions(ctx context.Context, group int) (net.Conn, error) 
 	return near, nil
 }
 
-// closeSessionsInMinority keeps a node that stops from waiting for leaders that cannot be elected.
+// closeSessionsInMinority closes the sessions once the node is in a minority, so that its stop does not wait for an election.
 func (m *Member) closeSessionsInMinority(ctx context.Context) {
 	for m.cluster.Minority() == nil {
 		if !sleep.For(ctx, 100*time.Millisecond) {
@@ -276,7 +276,7 @@ func (m *Member) closeSessionsInMinority(ctx context.Context) {
 	_ = m.sessions.Close() // never fails
 }
 
-// clients counts this node's clients, by group. It takes those of an organisation to be spread evenly over its partitions.
+// clients counts this node's clients, by group. It assumes that an organisation's clients are spread evenly over its partitions.
 func (m *Member) clients() map[int]int {
 	counts := map[int]int{}
 	for org, n := range m.front.broker.Clients() {

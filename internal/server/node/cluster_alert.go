@@ -13,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// alertDifference says that the replicas of a group differ.
+// alertDifference raises the alert that the replicas of a group differ.
 func (t *controlTerm) alertDifference(ctx context.Context, group int) {
 	summary := fmt.Sprintf("The replicas of group %d differ. If a majority of them agrees, the others are replaced.", group)
 	t.alertOperator(ctx, alert.Alert{Rule: "cluster.damaged", Subject: fmt.Sprint("group ", group), Summary: summary})

@@ -20,12 +20,12 @@ import (
 	"github.com/keepmq/keepmq/internal/server/config"
 )
 
-// What the leaders of groups offer to brokers. The services have names of their own, so that what a caller
-// may do never depends on looking it up in a list that changes.
+// The services that the leaders of groups offer to brokers. They have names of their own, so that a caller's
+// rights never depend on finding the caller in a list that changes.
 const (
 	serviceBrokerFront    = "broker-front"    // serviceFront without keys of messages
 	serviceBrokerSessions = "broker-sessions" // serviceSessions without the server's own sessions
-	serviceBrokerRetained = "broker-retained" // of serviceEngine, only reading retained messages
+	serviceBrokerRetained = "broker-retained" // serviceEngine, limited to reading retained messages
 )
 
 // frontServices are the services that a Member's front dials.
@@ -43,7 +43,7 @@ func brokerName(id uint64) string { return fmt.Sprint("broker-", id) }
 // isBroker reports whether a data folder belongs to a broker of a cluster.
 func isBroker(data string) bool { return cluster.IsBroker(filepath.Join(data, clusterFolder)) }
 
-// RolesOf returns the roles of a process. A broker's data folder or invitation replaces the default ones. code may be empty.
+// RolesOf returns the roles of a process. A broker's data folder or invitation code overrides the default roles. code may be empty.
 func RolesOf(c config.Config, code secret.String) []string {
 	if c.CheckClusterRoles() == nil && (isBroker(c.Data) || cluster.IsBrokerCode(code)) {
 		return []string{config.RoleBroker}
@@ -198,8 +198,8 @@ func (m *Member) announceBroker(ctx context.Context, ready func(Ready) error) er
 	return nil
 }
 
-// A broker's HTTPS port answers probes and, with https.mqtt, takes MQTT clients. It passes nothing on to
-// control, not even encrypted: a broker has the server's TLS key, so it could read passwords and sign-in codes.
+// A broker's HTTPS port answers probes and, with https.mqtt, accepts MQTT clients. It passes nothing on to control,
+// not even encrypted traffic: a broker has the server's TLS key, so it could read passwords and sign-in codes.
 
 func refuseRequest(w http.ResponseWriter, _ *http.Request) {
 	http.Error(w, "this is a broker, which serves only messaging; the console and the API are on the storing nodes", http.StatusMisdirectedRequest)

@@ -110,7 +110,7 @@ func (t *controlTerm) openStores(ctx context.Context) error {
 }
 
 func (t *controlTerm) checkRollbackAtStart(ctx context.Context) error {
-	// A standby knows more than a backup, and an election in a running cluster must not wait for one.
+	// A standby is better evidence than a backup, and an election in a running cluster must not wait to read backups.
 	if t.member.started.Load() || t.HasStandby() {
 		return nil
 	}

@@ -17,17 +17,17 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// getWelcome takes whether to rescue the first administrator.
+// getWelcome asks control for the information that a starting node needs. Its argument says whether to rescue the first administrator.
 const getWelcome rpc.Method[bool, clusterWelcome] = "welcome"
 
-// getCertificates returns the server certificates to a standby, whose front has no link to get them on.
+// getCertificates returns the server certificates to a standby, whose front has no link on which to receive them.
 const getCertificates rpc.Method[struct{}, []byte] = "certificates"
 
-// A clusterWelcome is what only control knows of a node's start.
+// A clusterWelcome holds the information that a starting node can get only from control.
 type clusterWelcome struct {
 	Org                  auth.OrgID
 	Files                map[string][]byte // the trustFiles
-	Trust                string            // the one that clients need; "": none
+	Trust                string            // the file that clients need to trust; "": none
 	ConsoleCode, CLICode string            // after a rescue
 }
 
@@ -61,7 +61,8 @@ func (t *controlTerm) serveWelcome(_ context.Context, _ uint64, nc net.Conn) {
 	rpc.Open(nc, &mux).Wait()
 }
 
-// welcome calls ready when this node first serves or stands by. It then keeps its CA files current, and a standby's certificates.
+// welcome calls ready when this node first serves or becomes a standby.
+// It then keeps the node's CA files current and, on a standby, also its certificates.
 func (m *Member) welcome(ctx context.Context, rescue bool, ready func(Ready) error) error {
 	if m.cluster.IsBroker() {
 		return m.announceBroker(ctx, ready)

@@ -69,7 +69,7 @@ func JoinCluster(ctx context.Context, c config.Config, address string, code secr
 	})
 }
 
-// unused reports whether the folder holds nothing of a server, except what an interrupted join has left.
+// unused reports whether the folder holds no server's data. The remains of an interrupted join do not count.
 func (f *folder) unused() bool {
 	for _, name := range []string{sqliteFile, storeMark, roleMark, messagesFolder} {
 		if !f.lacks(name) {
@@ -135,7 +135,7 @@ func newcomer(c config.Config, address string) cluster.Newcomer {
 	return cluster.Newcomer{Address: address, Names: machineNames(c), Store: c.Store.Driver}
 }
 
-// machineNames returns what the server certificate would carry if this machine ran alone, and the host of cluster.client_address.
+// machineNames returns the names that this machine's certificate would have as a single server, plus the host of cluster.client_address.
 func machineNames(c config.Config) []string {
 	names, ips := certificateNames(c, nil)
 	for _, ip := range ips {

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// serviceHistory is what the leader of a history group offers to the leader of control.
+	// serviceHistory is the service that the leader of a history group offers to the leader of control.
 	serviceHistory = "history"
-	// serviceHistoryWriters is what it offers to the leaders of message groups.
+	// serviceHistoryWriters is its service for the leaders of message groups.
 	serviceHistoryWriters = "history-writers"
 	// historyScratch holds an organisation's readings while a restore divides them among the groups.
 	historyScratch = historyFolder + ".new"
@@ -79,7 +79,7 @@ func (t *controlTerm) recordingLeaders() *history.Leaders {
 	}
 }
 
-// openRecorders returns what records the partitions of a message group on its leader.
+// openRecorders returns the workers that record the history of a message group's partitions on its leader.
 func (m *Member) openRecorders(l *cluster.Leader) *history.Workers {
 	c := m.cluster
 	writers := partitioned.OpenWriters(l.Held(), partitioned.Config{

@@ -29,8 +29,8 @@ import (
 const (
 	initFile       = "cluster.init"
 	initFailedFile = "cluster.failed"       // why the last request failed
-	initPoll       = 200 * time.Millisecond // of the command
-	requestPoll    = 500 * time.Millisecond // of the server, for as long as it runs
+	initPoll       = 200 * time.Millisecond // how often the command checks for the result
+	requestPoll    = 500 * time.Millisecond // how often a running server checks for a request
 )
 
 // ErrBecomingCluster ends Node.Run when the server must start again as a cluster.

@@ -16,7 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
 )
 
-// flushTime is how long an engine that stops in good order waits for other processes to get its last messages.
+// flushTime is how long an engine waits, during a graceful stop, for other processes to receive its last messages.
 const flushTime = time.Second
 
 // leadMessages runs the engine of a message group until ctx ends.
@@ -83,7 +83,7 @@ func (m *Member) leadMessages(ctx context.Context, l *cluster.Leader) error {
 	adopting.Wait()
 	m.hosts.Delete(l.Group)
 	m.engines.Delete(l.Group)
-	// Unless the leadership is lost already, messages with QoS 0 that are on their way arrive first.
+	// Let QoS 0 messages in flight arrive first, unless the leadership is already lost.
 	flushing, cancel := context.WithTimeout(l.Held(), flushTime)
 	defer cancel()
 	host.Retire(flushing)

@@ -81,7 +81,7 @@ func readRestores(ctx context.Context, db store.Viewer) (func(auth.OrgID) string
 	}, nil
 }
 
-// noteAdmitted keeps the records of a login that a replica has checked.
+// noteAdmitted counts a login that a replica has checked, and records the use of its credential.
 func (n *Node) noteAdmitted(ref auth.Ref) {
 	n.replicaLogins.Add(1)
 	n.registry.Verifier.NoteUse(ref)

@@ -12,10 +12,10 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// shareEvery is how often the leaders of partitions hear what the others use.
+// shareEvery is how often the leader of a partition learns the usage of the other partitions.
 const shareEvery = 500 * time.Millisecond
 
-// shareLimits tells the groups that this node leads what their organisations use in others, until ctx ends.
+// shareLimits reports each organisation's usage in other groups to the groups that this node leads, until ctx ends.
 func (m *Member) shareLimits(ctx context.Context) {
 	known := map[engine.PartitionID]engine.Load{}
 	for sleep.For(ctx, sleep.Aligned(shareEvery)) {
@@ -29,7 +29,7 @@ func (m *Member) shareLimits(ctx context.Context) {
 		if len(loads)+len(known) == 0 {
 			continue
 		}
-		if err == nil { // a group that does not answer still counts as it did
+		if err == nil { // if a group does not answer, its last known usage still counts
 			clear(known)
 		}
 		for _, load := range loads {

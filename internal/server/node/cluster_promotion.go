@@ -21,13 +21,13 @@ import (
 const epochFile = clusterFolder + ".epoch"
 
 const (
-	// alignPatience is how long control retries alignGroups, before it serves without.
+	// alignPatience is how long control retries alignGroups before it serves with unaligned groups.
 	alignPatience = time.Minute
 	// movePatience is how long a change of partitions waits for the standby.
 	movePatience = 10 * time.Second
 )
 
-// enterEpoch empties an audit checkpoint from before a promotion. It may be of entries that never reached the promoted region.
+// enterEpoch empties an audit checkpoint from before a promotion, because it may cover entries that never reached the promoted region.
 func (f *folder) enterEpoch(epoch uint64) error {
 	name := strconv.FormatUint(epoch, 10)
 	if last, _ := os.ReadFile(f.join(epochFile)); epoch == 0 || string(last) == name { // at first there is none
@@ -41,8 +41,8 @@ func (f *folder) enterEpoch(epoch uint64) error {
 	return f.write(epochFile, []byte(name), 0o600)
 }
 
-// recoverFromPromotion does what a restore does, and makes the groups fit each other. It runs before control
-// serves anybody, and can be repeated.
+// recoverFromPromotion takes the same steps as follow a restore, and makes the groups consistent with each other.
+// It runs before control serves anybody, and can be repeated.
 func (t *controlTerm) recoverFromPromotion(ctx context.Context, p cluster.Promotion) error {
 	if !p.Pending {
 		return nil
@@ -53,8 +53,8 @@ func (t *controlTerm) recoverFromPromotion(ctx context.Context, p cluster.Promot
 	return t.alignOrAlert(ctx, alignPatience)
 }
 
-// alignOrAlert retries alignGroups for a while. Then it alerts the organisations that are left, because one organisation or
-// group must not keep all others out. It cannot go on in the background: once clients publish, the ends of the queues move.
+// alignOrAlert retries alignGroups for a while, and then alerts the organisations that are still unaligned: one organisation or
+// group must not block all others. It cannot continue in the background, because the ends of the queues move once clients publish.
 func (n *Node) alignOrAlert(ctx context.Context, patience time.Duration) error {
 	orgs, err := store.Column[auth.OrgID](store.ForAll(ctx), n.db, records.AllOrgs)
 	if err != nil {
@@ -79,8 +79,8 @@ func (n *Node) alignOrAlert(ctx context.Context, patience time.Duration) error {
 	return nil
 }
 
-// alignGroups repairs what one group says about another. Each has followed the lost region up to a moment of its own.
-// It adds the organisations that it has finished to aligned, and skips those that are in it.
+// alignGroups repairs the references between groups, each of which has replicated the lost region up to a different moment.
+// It adds each organisation that it finishes to the set aligned, and skips those that are already in it.
 func (n *Node) alignGroups(ctx context.Context, orgs []auth.OrgID, aligned map[auth.OrgID]bool) error {
 	loads, err := n.engine.Loads(ctx)
 	if err != nil {
@@ -101,7 +101,7 @@ func (n *Node) alignGroups(ctx context.Context, orgs []auth.OrgID, aligned map[a
 	return errors.Join(failures...)
 }
 
-// dropUnknownOrgs removes what is left of organisations that were created or deleted in the gap. Their keys
+// dropUnknownOrgs removes the remains of organisations that were created or deleted during the lost period. Their keys
 // are gone, and a new organisation with the same id must not find their sessions or channels.
 func (n *Node) dropUnknownOrgs(ctx context.Context, known []auth.OrgID, loads []engine.Load) error {
 	recorded, err := n.series.Orgs()
@@ -114,7 +114,7 @@ func (n *Node) dropUnknownOrgs(ctx context.Context, known []auth.OrgID, loads []
 		}
 	}
 	stored := slices.Clone(loads)
-	for _, org := range n.engine.QueueOrgs() { // those with only retained messages go when a broker adopts their engine
+	for _, org := range n.engine.QueueOrgs() { // one with only retained messages is removed when a broker adopts its engine
 		stored = append(stored, engine.Load{Org: org})
 	}
 	for _, part := range stored {
@@ -137,7 +137,7 @@ func (n *Node) alignOrg(ctx context.Context, org auth.OrgID, loads []engine.Load
 	return errors.Join(n.services.History.Rewind(ctx, org, ends), n.services.Twin.Rewind(ctx, org, ends))
 }
 
-// awaitMovedRecords gives the standby time to get the copies that a change of partitions has made, before the originals go.
+// awaitMovedRecords gives the standby time to receive the records that a change of partitions has copied, before the originals are deleted.
 func (m *Member) awaitMovedRecords(ctx context.Context) error {
 	if m.cluster.Promotion().Pending { // the standby is the region that was lost
 		return nil

@@ -17,7 +17,7 @@ import (
 // recoverFile asks the next start to call RecoverCluster.
 const recoverFile = "cluster.recover"
 
-// recoverRequestLife is how long that request holds. If the other nodes come back instead,
+// recoverRequestLife is how long that request is valid. If the other nodes come back instead,
 // a later restart must not split the cluster.
 const recoverRequestLife = 15 * time.Minute
 

@@ -42,8 +42,8 @@ func CheckSeeds(c config.Config) error {
 	return err
 }
 
-// PrepareCluster does what must happen to the data folder before the server opens it. A node
-// with seeds that is not a member yet calls waiting, and then waits for the others.
+// PrepareCluster makes the changes to the data folder that must precede opening it. On a node that has
+// seeds and is not a member yet, it calls waiting, and then waits for the other nodes.
 func PrepareCluster(ctx context.Context, c config.Config, log *slog.Logger, waiting func()) error {
 	if f := (&folder{path: c.Data}); !f.inUse() {
 		_ = os.Remove(f.join(waitingFile)) // there is one after a crash
@@ -123,8 +123,8 @@ func (f *folder) awaitSeeds(ctx context.Context, c config.Config, seeds *cluster
 	return f.write(initFile, request, 0o644)
 }
 
-// forgetAttempts removes what an interrupted join has left. The master key goes first:
-// without the cluster folder, it would look like the remains of a server.
+// forgetAttempts removes the remains of an interrupted join. It removes the master key first, because
+// a key without the cluster folder would look like the remains of a server.
 func (f *folder) forgetAttempts() error {
 	if err := os.RemoveAll(f.join(masterFile)); err != nil {
 		return err
@@ -145,8 +145,8 @@ func Waiting(data string) error {
 	return errs.E(errs.Unavailable, "this node is waiting for its cluster: %s", why)
 }
 
-// refuseLostFolder keeps a node without seeds from founding a new installation after it has
-// lost its data folder. Only the calls of its former cluster tell that from a first start.
+// refuseLostFolder keeps a node without seeds from founding a new installation after it has lost its data folder.
+// Only incoming calls from its former cluster distinguish that case from a first start.
 func refuseLostFolder(ctx context.Context, c config.Config, log *slog.Logger) error {
 	f := &folder{path: c.Data}
 	hasPort := c.Cluster.Address != "" || c.Cluster.Listen != ""

@@ -17,7 +17,7 @@ const getFirstCodes rpc.Method[struct{}, FirstCodes] = "first-codes"
 // reuseFirstCodes is how long control hands out the same codes. New ones void the old.
 const reuseFirstCodes = time.Hour
 
-// FirstCodes sign in the first administrator, once each.
+// FirstCodes are the one-time codes with which the first administrator signs in.
 type FirstCodes struct{ Console, CLI string }
 
 // firstCodes lets every node of a cluster show the same codes until somebody has signed in.
@@ -30,7 +30,7 @@ type firstCodes struct {
 func (f *firstCodes) get(ctx context.Context, r *registry.Registry) (FirstCodes, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	installation, err := r.Bootstrap(ctx) // it has happened, so this only reads
+	installation, err := r.Bootstrap(ctx) // the bootstrap is already done, so this only reads
 	if err != nil || installation.SignedIn {
 		return FirstCodes{}, err
 	}
@@ -51,7 +51,7 @@ func (f *firstCodes) forget() {
 	f.issued = time.Time{}
 }
 
-// AskFirstCodes asks the cluster of the node that runs in a data folder.
+// AskFirstCodes gets the first codes from the cluster of the node that runs in a data folder.
 func AskFirstCodes(ctx context.Context, data string) (FirstCodes, error) {
 	nc, err := cluster.DialControl(ctx, filepath.Join(data, clusterFolder), serviceWelcome)
 	if err != nil {

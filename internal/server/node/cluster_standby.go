@@ -71,7 +71,7 @@ func (m *Member) applyRegion(ctx context.Context, region cluster.Region) {
 	}
 	flushing, cancel := context.WithTimeout(ctx, flushTime)
 	defer cancel()
-	_ = m.front.link.Flush(flushing) // usually there is no link; what is left goes with the next one
+	_ = m.front.link.Flush(flushing) // usually there is no link; unsent data goes over the next link
 	m.links.forbid(errs.E(errs.Unavailable, "%s", standbyReason(region)))
 }
 
@@ -129,7 +129,7 @@ func (l *frontLinks) allow() {
 	l.refusal = nil
 }
 
-// forbid closes all links, and has dial fail with why.
+// forbid closes all links, and makes dial fail with the error why.
 func (l *frontLinks) forbid(why error) {
 	l.mu.Lock()
 	open := l.latest

@@ -10,8 +10,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/audit"
 )
 
-// A newerChange is a kind of change that a node before some release would get wrong.
-// When a feature needs more than the leader of control to know it, add it to newerChanges.
+// A newerChange is a kind of change that a node older than some release would handle incorrectly.
+// Add a feature to newerChanges if other nodes than the leader of control must understand it.
 type newerChange struct {
 	what    string // as the subject of a sentence
 	needs   cluster.Release
@@ -52,7 +52,7 @@ func changesLimit(name string) func(map[string]any) bool {
 	}
 }
 
-// checkNewerChange passes a change that only newer nodes handle to check.
+// checkNewerChange calls check if e is a change that only newer nodes can handle.
 func checkNewerChange(e audit.Event, check func(cluster.Release, string) error) error {
 	for _, c := range newerChanges {
 		if !strings.Contains(" "+c.actions+" ", " "+e.Action+" ") || c.applies != nil && !c.applies(e.Detail) {
@@ -65,8 +65,8 @@ func checkNewerChange(e audit.Event, check func(cluster.Release, string) error) 
 	return nil
 }
 
-// refuseAheadOfUpgrade refuses the changes of requests that an older node of the cluster would get wrong.
-// Every change passes the audit log, whether it comes from the API, the console, a file or an import.
+// refuseAheadOfUpgrade refuses a request's change if an older node of the cluster would handle it incorrectly.
+// Every change passes through the audit log, whether it comes from the API, the console, a file or an import.
 func (t *controlTerm) refuseAheadOfUpgrade(next http.Handler) http.Handler {
 	gate := func(e audit.Event) error { return checkNewerChange(e, t.member.cluster.CheckUpgraded) }
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -74,7 +74,7 @@ func (t *controlTerm) refuseAheadOfUpgrade(next http.Handler) http.Handler {
 	})
 }
 
-// noteUpgrade records that all nodes are upgraded, once they are. From then on, one that is down refuses no change.
+// noteUpgrade records that all nodes are upgraded, once they are. From then on, a node that is down blocks no change.
 func (t *controlTerm) noteUpgrade(ctx context.Context) {
 	for sleep.For(ctx, checkEvery) {
 		upgraded, err := t.member.cluster.RequireHomes()

@@ -20,12 +20,12 @@ import (
 
 const (
 	localControlWait = 100 * time.Millisecond // for control in this process to accept a connection
-	rawDialTime      = time.Second            // for control to accept a connection whose TLS it must end
+	rawDialTime      = time.Second            // for control to accept a connection whose TLS it must terminate
 	greetingTime     = 5 * time.Second
 	greetingPause    = 250 * time.Millisecond
 )
 
-// A webPort is the HTTPS port of a cluster node. The node ends TLS itself, so that it can
+// A webPort is the HTTPS port of a cluster node. The node terminates TLS itself, so that it can
 // answer probes whatever happens to control. It passes other requests to control, with the
 // client's address and certificates.
 type webPort struct {
@@ -64,12 +64,12 @@ func (m *Member) startWeb(ctx context.Context) (stop func()) {
 	}
 }
 
-// configureTLS leaves the check of client certificates to control, which makes it for each request.
+// configureTLS leaves the check of client certificates to control, which checks them on each request.
 func (w *webPort) configureTLS(greeting httpproxy.Greeting) {
 	w.tls.Store(relayedWebTLS(&w.tickets, &w.m.front.certificates, greeting.ClientNames))
 }
 
-// route decides where a connection's TLS ends.
+// route decides which process terminates a connection's TLS.
 func (w *webPort) route(ctx context.Context, raw net.Conn) {
 	m := w.m
 	hello, nc, ok := awaitHello(ctx, raw)
@@ -89,7 +89,7 @@ func (w *webPort) route(ctx context.Context, raw net.Conn) {
 	}
 	// Only control has the certificate for an ACME challenge.
 	challenge := hello != nil && m.config.TLS.ACME.Directory != "" && slices.Equal(hello.SupportedProtos, []string{"acme-tls/1"})
-	// A control of cluster.versionRelay answers probes for itself, so it gets none while this node must fail them.
+	// A control of cluster.versionRelay answers probes with its own state, so it gets no connections while this node is not ready.
 	olderControl := !w.greeted.Load() && m.front.ready() == nil
 	if (challenge || olderControl) && w.passRaw(ctx, nc) {
 		return
@@ -180,7 +180,7 @@ func (m *Member) answerProbes(next http.Handler) http.Handler {
 		}
 		err := m.front.ready()
 		if errors.Is(err, errStopping) && r.URL.Query().Get("stopping") == "404" {
-			// For HAProxy's disable-on-404: it sends no new clients, and leaves the present ones to the drain.
+			// This is for HAProxy's disable-on-404: HAProxy then sends no new clients, and lets the existing ones drain.
 			http.Error(w, errs.Message(err), http.StatusNotFound)
 			return
 		}
@@ -188,7 +188,7 @@ func (m *Member) answerProbes(next http.Handler) http.Handler {
 			httpproxy.Unavailable(w, explainUnreachable(err))
 			return
 		}
-		if !m.cluster.Votes() { // an orchestrator would take it for a full replica, and stop the next node
+		if !m.cluster.Votes() { // an orchestrator would mistake it for a full replica, and stop the next node
 			httpproxy.Unavailable(w, "this node is still copying the cluster's data, or is leaving")
 			return
 		}
@@ -196,7 +196,7 @@ func (m *Member) answerProbes(next http.Handler) http.Handler {
 	})
 }
 
-// acceptWeb prepares control, before it runs, for what the nodes' webPorts pass on.
+// acceptWeb prepares control, before it runs, for the connections and requests that the nodes' webPorts pass on.
 func (t *controlTerm) acceptWeb() cluster.Handler {
 	requests := newInlet(t.web.Addr)
 	t.serveHTTPS("https from other nodes", requests)
@@ -222,7 +222,7 @@ func (t *controlTerm) serveRequestLink(ctx context.Context, link net.Conn, reque
 	if httpproxy.Greet(link, greeting) != nil {
 		return
 	}
-	// The server gets only links that are used: when it shuts down, it waits for those without a first request.
+	// Give the HTTP server a link only once it is used, because its shutdown waits for links that have had no request.
 	first := make([]byte, 1)
 	if _, err := io.ReadFull(link, first); err == nil {
 		giveLink(ctx, requests, &replayed{link, first}, nil)

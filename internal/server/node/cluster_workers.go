@@ -15,7 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// What the leader of a message group offers to the leader of control: each link runs one worker for one partition.
+// The services that the leader of a message group offers to the leader of control. Each link runs one worker for one partition.
 const (
 	serviceRecorder = "recorder"
 	serviceRoutes   = "routes"
@@ -32,8 +32,8 @@ func (t *controlTerm) dialWorkers(service string) worklink.Dial {
 // workerDrainTime is how long a handover waits for workers to save their messages with QoS 0.
 const workerDrainTime = 2 * time.Second
 
-// hostWorkers adds the services that run workers during one leadership of a message group. ctx ends when that
-// is to be handed over. Call drain while the engine and the links still work.
+// hostWorkers adds the services that run workers during one leadership of a message group. ctx ends when the
+// leadership is about to be handed over. Call drain while the engine and the links still work.
 func (m *Member) hostWorkers(ctx context.Context, l *cluster.Leader, services map[string]cluster.Handler) (drain func()) {
 	var host worklink.Host
 	recorders := m.openRecorders(l)

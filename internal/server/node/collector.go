@@ -18,9 +18,9 @@ const (
 	gcPercentStep  = 10 // a change stops all goroutines for a moment, so small ones are not made
 )
 
-// gcPercent returns the GOGC for a heap with that many live bytes, of which scanned have pointers.
+// gcPercent returns the GOGC for a heap of the given live bytes. scanned is the part of them that contains pointers.
 func gcPercent(live, scanned uint64) int {
-	growth := max(leastGrowth, scanned+scanned/2) // that is about all of a heap of connections
+	growth := max(leastGrowth, scanned+scanned/2) // a heap that consists of connections may still roughly double
 	growth = min(growth, max(largeGrowth, live/2))
 	if growth >= live {
 		return 100

@@ -20,13 +20,12 @@ import (
 
 const (
 	sqliteFile    = "keepmq.db"
-	storeMark     = "store" // the file that says where the state is, if not in the folder
+	storeMark     = "store" // the file that marks a folder whose database is in PostgreSQL
 	maxSecretFile = 8192
 )
 
-// openDatabase opens the state where the configuration says it is. The messages and
-// the master key in the data folder belong to one state only, so a folder that
-// has begun with one store does not go on with another.
+// openDatabase opens the configured database. The messages and the master key in the data folder belong to
+// one database only, so a folder that began with one kind of store cannot continue with another.
 func (s *state) openDatabase(ctx context.Context) error {
 	c := s.config.Store
 	if !s.folder.lacks(clusterFolder + "/0") {
@@ -80,7 +79,7 @@ func (s *state) openPostgres(ctx context.Context, leads func() bool) error {
 	return nil
 }
 
-// keepDatabase ends the node when its state was taken by another one.
+// keepDatabase stops the node when another process has taken over its database.
 func (s *state) keepDatabase(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
@@ -111,8 +110,8 @@ func database(c config.Store) (where postgres.Config, err error) {
 	return where, err
 }
 
-// readSecret reads a file with a secret, or with a database URL, which holds one.
-// Nobody but its owner may read it.
+// readSecret reads a file that holds a secret, or a database URL with a secret in it.
+// Nobody but the file's owner may read it.
 func readSecret(key, file string) (secret.String, error) {
 	f, err := os.Open(file)
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 // ErrNoRoomForDrill is a failure of a drill that says nothing about the backup.
 var ErrNoRoomForDrill = errors.New("there is no room for the restored copy")
 
-// A DrillReport is what a drill found in the restored copy.
+// A DrillReport describes the restored copy that a drill has checked.
 type DrillReport struct {
 	Backup   time.Time `json:"backup"`
 	Orgs     int64     `json:"organisations"`

@@ -11,14 +11,14 @@ import (
 	"github.com/keepmq/keepmq/internal/base/system"
 )
 
-// An administrator needs sudo to reach the data folder of the service. What a command writes there then belongs to root,
-// and the service could not open it. So root gives its files to the folder's owner: while it serves, and when it closes the folder.
+// An administrator needs sudo to reach the data folder of the service. Files that a command writes there then belong to root, and
+// the service could not open them. So root gives its files to the folder's owner, both while it serves and when it closes the folder.
 
 // An owner is the user and the group of a file.
 type owner struct{ uid, gid int }
 
-// foreignOwner returns the owner of a data folder if this process is root's and the folder is not, and otherwise nil.
-// A folder without data counts as belonging to the one above it, as a new /var/lib/keepmq/data does.
+// foreignOwner returns the owner of a data folder if this process runs as root and another user owns the folder. Otherwise it returns nil.
+// A folder without data, such as a new /var/lib/keepmq/data, counts as belonging to the owner of its parent.
 func foreignOwner(path string) *owner {
 	if os.Geteuid() != 0 {
 		return nil
@@ -39,7 +39,7 @@ func foreignOwner(path string) *owner {
 	return nil
 }
 
-// restoreOwner gives the folder's owner all in it that belongs to root. It follows no link out of the folder.
+// restoreOwner gives all of root's files in the folder to the folder's owner. It follows no link out of the folder.
 // It ignores errors: a file may be gone by then, and root may lack the right in a container, where no other user runs.
 func (f *folder) restoreOwner() {
 	if f.owner == nil {
@@ -61,7 +61,7 @@ func (f *folder) restoreOwner() {
 	})
 }
 
-// belongsToRoot leaves out a symbolic link, whose owner does not matter.
+// belongsToRoot reports whether root owns a file. It is false for a symbolic link, whose owner does not matter.
 func belongsToRoot(root *os.Root, name string) bool {
 	info, err := root.Lstat(name)
 	if err != nil || info.Mode()&fs.ModeSymlink != 0 {

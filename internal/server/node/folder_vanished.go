@@ -11,22 +11,22 @@ import (
 	"github.com/keepmq/keepmq/internal/server/config"
 )
 
-// usedMark returns the file that says that a server has run in a data folder. It lies beside the folder, to outlast it.
+// usedMark returns the file that records that a server has run in a data folder. It is beside the folder, so that it survives its loss.
 func usedMark(data string) string {
 	data, _ = filepath.Abs(data) // openFolder reports a failure
 	return filepath.Join(filepath.Dir(data), "."+filepath.Base(data)+".keepmq")
 }
 
-// MarkFolder leaves what CheckVanishedFolder looks for.
+// MarkFolder writes the marker file that CheckVanishedFolder looks for.
 func MarkFolder(data string) {
 	if _, err := os.Stat(usedMark(data)); err != nil {
 		_ = os.WriteFile(usedMark(data), nil, 0o600) // the folder above may be somebody else's
 	}
 }
 
-// CheckVanishedFolder looks for signs that an empty data folder is no first start. An unmounted file system is an
-// error. So is an earlier use if the server is unattended; a person who has deleted a trial's data gets a warning,
-// which is all that log is needed for.
+// CheckVanishedFolder looks for signs that an empty data folder has been lost, rather than being new. An unmounted file system
+// is an error. An earlier use of the folder is an error if the server is unattended. Otherwise it is only a warning in log,
+// because a person may have deleted the data of a trial.
 func CheckVanishedFolder(c config.Config, unattended bool, log *slog.Logger) error {
 	data := c.Data
 	if f := (&folder{path: data}); IsMember(data) || !f.unused() {

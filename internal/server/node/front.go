@@ -43,7 +43,7 @@ type frontConfig struct {
 	engine  engine.Engine
 	engines func() []broker.LocalEngine // those in this process now; nil: none
 	folder  *folder
-	member  *Member                       // nil: it is no node of a cluster
+	member  *Member                       // nil: the front is not part of a cluster
 	now     func() time.Time              // as in broker.Config
 	local   func(engine.PartitionID) bool // as in broker.Config
 }
@@ -261,7 +261,7 @@ func (f *front) ready() error {
 	if why != nil {
 		return m.cluster.Minority()
 	}
-	// Later, one group without a leader must not take the nodes away from all other groups.
+	// Require links to all groups only at the start. Later, one group without a leader must not make all nodes unready.
 	if !m.started.Load() {
 		if err := m.sessions.Linked(); err != nil {
 			return err

@@ -50,7 +50,7 @@ func (f *linkedFronts) settings() (brokerlink.Settings, error) {
 	return brokerlink.Settings{Certificates: certificates, Tickets: *f.n.tls.mqttTickets.keys.Load()}, err
 }
 
-// addr takes the host from the configuration, because a front tells only its port.
+// addr takes the host from the configuration, because a front reports only its port.
 func (f *linkedFronts) addr() *net.TCPAddr {
 	host, _, _ := net.SplitHostPort(f.n.config.MQTT.Listen)
 	return &net.TCPAddr{IP: net.ParseIP(cmp.Or(host, "::")), Port: f.port()}

@@ -25,11 +25,11 @@ import (
 )
 
 const (
-	checkEvery   = 2 * time.Second // of the parts that control must ask
+	checkEvery   = 2 * time.Second // for the parts that control must poll
 	checkTimeout = 5 * time.Second
 )
 
-// controlHealth is what control adds to the health of its process, which in a cluster outlives it.
+// controlHealth is control's contribution to the health of its process. In a cluster, the process outlives control.
 type controlHealth struct {
 	monitor  *selfcheck.Monitor // of the whole process
 	reporter *selfcheck.Reporter
@@ -105,7 +105,7 @@ func (n *Node) ready(ctx context.Context) error {
 
 // keepChecking asks the database and the other processes how they are, until ctx ends.
 func (n *Node) keepChecking(ctx context.Context) {
-	var peers sync.WaitGroup // they must not wait for a store, which may be with one that is down
+	var peers sync.WaitGroup // checks of peers must not wait for a store, which may be on a peer that is down
 	defer peers.Wait()
 	if n.control.peers != nil {
 		peers.Go(func() { background.Every(ctx, checkEvery, func() { n.control.checkPeers(ctx) }) })
@@ -113,9 +113,9 @@ func (n *Node) keepChecking(ctx context.Context) {
 	background.Every(ctx, checkEvery, func() { n.checkStores(ctx) })
 }
 
-// checkStores updates the health of the parts that a probe cannot look at, because it would have to wait for them.
+// checkStores updates the health of the parts that a probe cannot check, because it would have to wait for them.
 func (n *Node) checkStores(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout) // a caller who gives up is no trouble of the database
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout) // a cancelled call is no database failure
 	defer cancel()
 	n.control.setPart("database", databaseStatus(ctx, n.db))
 	messaging := health.Status{Kind: health.Store, State: health.Working}
@@ -141,7 +141,7 @@ func databaseStatus(ctx context.Context, db store.DB) health.Status {
 	return health.Status{Kind: health.Store, State: health.Working}
 }
 
-// checkPeers updates what is known of the other processes. Of one that is down, the trouble that outlasts a restart stays.
+// checkPeers updates the known health of the other processes. A process that is down keeps its disk trouble, which survives a restart.
 func (c *controlHealth) checkPeers(ctx context.Context) {
 	earlier := map[string][]health.Report{}
 	if known := c.others.Load(); known != nil {
@@ -212,7 +212,7 @@ func (t *controlTerm) peers(context.Context) []peer {
 		if node.Error != "" {
 			p.down = errors.New(node.Error)
 		}
-		// What a former leader of control says about its peers is outdated.
+		// A former leader of control has outdated reports about its peers.
 		p.Trouble = slices.DeleteFunc(slices.Clone(p.Trouble), func(r health.Report) bool { return r.Kind == health.Peer })
 		if !node.Self {
 			all = append(all, p)
@@ -221,7 +221,7 @@ func (t *controlTerm) peers(context.Context) []peer {
 	return all
 }
 
-// askRoles returns the other roles. One of an earlier release reports no trouble.
+// askRoles asks the other roles for their health. A role of an earlier release reports no trouble.
 func (id *identity) askRoles(ctx context.Context) []peer {
 	var all []peer
 	for _, name := range id.watched() {
@@ -252,7 +252,7 @@ const (
 	partHistory  = "history store"
 )
 
-// watchFolder has m keep its record in a data folder and, if that stores anything, watch its disk.
+// watchFolder makes the monitor keep its record in a data folder. If the folder holds stores, the monitor also watches its disk.
 func watchFolder(m *selfcheck.Monitor, f *folder, stores bool) {
 	m.KeepRecord(f.lock)
 	if stores {
@@ -307,7 +307,7 @@ func (m *Member) watchReplicas() {
 	})
 }
 
-// Trouble returns the parts that need attention in the server that runs in a data folder, and whether one does.
+// Trouble returns the parts that need attention in the server that runs in a data folder. It also reports whether a server runs there.
 func Trouble(data string) (reports []health.Report, running bool) {
 	f := &folder{path: data}
 	if !f.inUse() {

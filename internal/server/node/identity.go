@@ -39,7 +39,7 @@ type identity struct {
 	listener    net.Listener              // for their links
 	mqttPort    atomic.Int64
 	web         *inlet // requests from the console role
-	raw         *inlet // its connections before TLS; this stands for its port
+	raw         *inlet // the console role's connections before TLS; it stands for that role's port
 	httpsPort   atomic.Int64
 	console     atomic.Pointer[rpc.Conn]
 	configuring sync.Mutex // keeps the console's settings in order
@@ -50,7 +50,7 @@ type identity struct {
 func openIdentity(ctx context.Context, n *Node) error {
 	id := &identity{Node: n, web: newInlet(noAddr)}
 	id.raw = newInlet(func() net.Addr { return &net.TCPAddr{IP: net.IPv6zero, Port: int(id.httpsPort.Load())} })
-	id.mqttPort.Store(configuredPort(n.config.MQTT.Listen)) // until the roles say
+	id.mqttPort.Store(configuredPort(n.config.MQTT.Listen)) // until the roles report their ports
 	id.httpsPort.Store(configuredPort(n.config.HTTPS.Listen))
 	id.fronts = linkedFronts{n: n, port: func() int { return int(id.mqttPort.Load()) }}
 	n.front, n.control.peers = &id.fronts, id.askRoles
@@ -144,7 +144,7 @@ func (id *identity) linkRoles(ctx context.Context) error {
 	return nil
 }
 
-// watched leaves out ca, which has a link of its own.
+// watched returns the roles that identity watches. It leaves out ca, which has a link of its own.
 func (id *identity) watched() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(id.peers)), func(name string) bool { return name == config.RoleCA })
 }
@@ -168,7 +168,7 @@ func (id *identity) watchRole(ctx context.Context, name string) {
 	}
 }
 
-// followRole takes a role's status, and returns when conn or ctx ends.
+// followRole fetches and applies a role's status, and returns when conn or ctx ends.
 func (id *identity) followRole(ctx context.Context, name string, conn *rpc.Conn) error {
 	defer conn.Close()
 	status, err := getRoleStatus.Call(ctx, conn, struct{}{})

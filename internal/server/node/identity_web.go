@@ -44,8 +44,8 @@ func (id *identity) offerWeb(peer *rolelink.Peer) {
 	})
 }
 
-// fromConsole believes what the console role or another node says about a request's client,
-// on their links only.
+// fromConsole trusts the details about a request's client that the console role or another node has passed on.
+// It does so only for requests that arrive on their links.
 func (p *portTLS) fromConsole(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var err error

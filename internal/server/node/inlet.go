@@ -28,7 +28,7 @@ func (l *inlet) give(nc net.Conn) {
 	}
 }
 
-// offer reports whether nc was accepted within wait. If not, the caller keeps it.
+// offer reports whether nc was accepted within the time wait. If not, the caller keeps it.
 func (l *inlet) offer(nc net.Conn, wait time.Duration) bool {
 	select {
 	case l.conns <- nc:
@@ -59,7 +59,7 @@ func (l *inlet) Addr() net.Addr { return l.addr() }
 // noAddr is the address of an inlet that stands for no port.
 func noAddr() net.Addr { return &net.TCPAddr{} }
 
-// acceptEach hands each connection of ln to take, on a goroutine of its own. It returns when ln is closed and all those have ended.
+// acceptEach calls take for each connection of ln, on its own goroutine. It returns when ln is closed and all calls have returned.
 func acceptEach(ln net.Listener, take func(net.Conn)) {
 	var taking sync.WaitGroup
 	defer taking.Wait()
@@ -70,7 +70,7 @@ func acceptEach(ln net.Listener, take func(net.Conn)) {
 			taking.Go(func() { take(nc) })
 		case errors.Is(err, net.ErrClosed):
 			return
-		default: // out of files, most likely: waiting helps, ending would not
+		default: // most likely out of file descriptors, so wait instead of giving up
 			time.Sleep(100 * time.Millisecond)
 		}
 	}

@@ -21,9 +21,9 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 )
 
-// folderKeys is the master key of a data folder, with the PKCS#11 token that may lock it. It
-// outlives a term as leader, so that a node can take over while the key service is away. The
-// certificate authority uses the same token: closing a module ends all its uses in a process.
+// folderKeys is the master key of a data folder, with the PKCS#11 token that may lock it. It outlives a term as
+// leader, so that a node can take over while the key service is unavailable. The certificate authority uses
+// the same token, because closing a module ends all its uses in a process.
 type folderKeys struct {
 	master *keyring.Master
 	ca     config.CA
@@ -102,8 +102,8 @@ func (s *state) localKeys(log *slog.Logger) *keys.Service {
 	return keys.New(keys.Config{DB: s.db, Ring: s.ring, Log: log, MayTakeKeys: anybody})
 }
 
-// ManageAuthorityKeys calls do with the keys of the separate certificate authority that c
-// names, whose process must not be running.
+// ManageAuthorityKeys passes the keys of the separate certificate authority that c names to the function do.
+// The authority's process must not be running.
 func ManageAuthorityKeys(ctx context.Context, c config.Config, do func(*keys.Service, iam.Actor) error) (err error) {
 	if err := checkAuthorityFolder(c.Data); err != nil {
 		return err

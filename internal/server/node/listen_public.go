@@ -28,8 +28,8 @@ func httpsSocket(ctx context.Context, c config.Config, log *slog.Logger) (net.Li
 	return bound(proxyproto.ReportUntrusted(ln, log), maxHTTPS()), nil
 }
 
-// publicSocket opens a socket whose connections have their client's address, also behind a
-// trusted load balancer. Limits for addresses must be applied above it.
+// publicSocket opens a socket whose connections have their client's address, also behind a trusted load balancer.
+// Limits per address must wrap the returned listener.
 func publicSocket(ctx context.Context, key, address string, proxy config.Proxy, log *slog.Logger) (net.Listener, error) {
 	ln, err := socket(ctx, key, address, 0)
 	if err != nil {
@@ -39,5 +39,5 @@ func publicSocket(ctx context.Context, key, address string, proxy config.Proxy, 
 }
 
 // maxPendingHeaders is how many connections of one port may wait for their PROXY header.
-// They take files from the tenth that MQTT and HTTPS leave.
+// They use the tenth of the file descriptors that MQTT and HTTPS leave free.
 func maxPendingHeaders() int { return min(max(files()/40, 16), 16384) }

@@ -24,8 +24,8 @@ import (
 // maxKeyDocument bounds a provider's key set and its OpenID configuration.
 const maxKeyDocument = 512 << 10
 
-// fetchKeys has the registry fetch the keys of token issuers. They are identity providers,
-// so they may be where the providers that people sign in through may be.
+// fetchKeys lets the registry fetch the keys of token issuers. Issuers are identity providers,
+// so they may be at the same addresses as the providers through which people sign in.
 func (n *Node) fetchKeys(c *registry.Config) error {
 	guard, err := guardOf("sign_in.provider_allow", n.config.SignIn.ProviderAllow)
 	if err != nil {
@@ -84,8 +84,8 @@ type externalSessions struct {
 
 type clientIDs = map[auth.Principal][]string
 
-// holdMessages reports whether deleting the sessions of who would lose messages: some wait in one of them,
-// or one is collecting them for another client id that is offline.
+// holdMessages reports whether deleting the sessions of the principal who would lose messages. That is so if messages
+// wait in one of them, or if one is collecting messages for another client id that is offline.
 func (x *externalSessions) holdMessages(ctx context.Context, who auth.Principal, client string) (bool, error) {
 	all, err := x.list(ctx, who.Org)
 	if err != nil {

@@ -16,7 +16,7 @@ func (n *Node) readHealth(ctx context.Context, m *moment) {
 	for _, p := range n.control.processes() {
 		m.trouble = append(m.trouble, p.Trouble...)
 	}
-	if free, err := system.FreeBytes(n.folder.path); err == nil { // not every file system can tell
+	if free, err := system.FreeBytes(n.folder.path); err == nil { // not every file system reports it
 		least := int64(free)
 		for _, node := range m.cluster.Nodes {
 			if node.Error == "" {
@@ -25,7 +25,7 @@ func (n *Node) readHealth(ctx context.Context, m *moment) {
 		}
 		m.freeBytes = []uint64{uint64(least)}
 	}
-	if times, err := n.services.Backups.LastBackups(ctx); err == nil { // otherwise the database is reported
+	if times, err := n.services.Backups.LastBackups(ctx); err == nil { // a failure shows as trouble of the database
 		m.lastBackup = []uint64{0}
 		if len(times) > 0 {
 			m.lastBackup[0] = uint64(max(slices.MinFunc(times, time.Time.Compare).Unix(), 0))

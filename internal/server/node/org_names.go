@@ -10,9 +10,9 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// Watson's SDKs call the API at {org}.{domain}. Node and OpenSSL accept no wildcard before a single label, such as
+// Watson's SDKs call the API at {org}.{domain}. Node.js and OpenSSL accept no wildcard before a single label, such as
 // *.localhost. So under such a domain, the server's certificate gets an organisation's exact name when a client
-// first asks for it. The names of all organisations would tell their ids to everybody.
+// first asks for it. Listing the names of all organisations would reveal their ids to everybody.
 
 // maxOrgNames bounds these names, and so the certificates that strangers can cause.
 const maxOrgNames = 32

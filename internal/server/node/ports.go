@@ -39,7 +39,7 @@ func (n *Node) listenHTTPS(ctx context.Context) error {
 	return nil
 }
 
-// serveHTTPS adds a task that takes the requests of ln.
+// serveHTTPS adds a task that serves the requests of ln.
 func (n *Node) serveHTTPS(name string, ln net.Listener) {
 	n.addTask(name, func(context.Context) error {
 		if err := n.https.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
@@ -64,8 +64,8 @@ func (n *Node) MQTTPort() int { return n.front.addr().Port }
 // HTTPSPort returns the port of the console and the API.
 func (n *Node) HTTPSPort() int { return n.httpsListener.Addr().(*net.TCPAddr).Port }
 
-// maxConnections is how many clients may be connected: eight of ten files, so
-// that enough is left for HTTPS and for what is kept.
+// maxConnections is how many clients may be connected. The default is 80% of the file descriptors,
+// so that enough are left for HTTPS and for the stores.
 func maxConnections(c config.Config) int {
 	if c.MQTT.MaxConnections > 0 {
 		return c.MQTT.MaxConnections

@@ -48,8 +48,8 @@ func clientKey(r *http.Request) netip.Addr {
 	return admission.KeyOf(net.TCPAddrFromAddrPort(client))
 }
 
-// limitRequests is for a process that passes requests on, and so does not know their callers. It
-// keeps one address from taking all links. Over HTTP/2, a few connections would be enough for that.
+// limitRequests keeps one address from occupying all links, which over HTTP/2 would need only a few connections.
+// It is for a process that passes requests on, and so does not know their callers.
 func limitRequests(requests *places, next http.Handler) http.Handler {
 	return inflight.Drain(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		key := clientKey(r)

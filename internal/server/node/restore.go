@@ -59,7 +59,7 @@ func fillFolder(dir string, fill func(*folder) error) error {
 	return errors.Join(err, durable.Sync(f.path), os.Remove(f.join(restoreMark)), durable.Sync(f.path), f.close())
 }
 
-// contents lists the folder, except for what holds no data.
+// contents lists the folder, except for the entries that hold no data.
 func (f *folder) contents() (names []string, err error) {
 	all, err := os.ReadDir(f.path)
 	for _, e := range all {

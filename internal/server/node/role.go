@@ -125,7 +125,7 @@ func (r *Role) openData(dir string, open func() error) (err error) {
 	return open()
 }
 
-// emptyFolder starts the id of a folder that began without data.
+// emptyFolder is the prefix of the id of a folder that began without data.
 const emptyFolder = "empty-"
 
 func (r *Role) openBroker(ctx context.Context) error {

@@ -14,7 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/server/config"
 )
 
-// offerInvitations lets identity fetch the code that an operator would otherwise carry over.
+// offerInvitations lets identity fetch the invitation code that an operator would otherwise have to copy.
 func (a *Authority) offerInvitations(ctx context.Context, who *caremote.Identity) error {
 	peers, err := openPeers(a.config, config.RoleCA)
 	if a.identity = peers[config.RoleIdentity]; a.identity == nil {

@@ -53,8 +53,8 @@ func (r *Role) openConsole(ctx context.Context) error {
 	return nil
 }
 
-// consoleTLS returns a configuration that follows what identity sends. Identity checks
-// client certificates, with each request.
+// consoleTLS returns a configuration that follows the settings that identity sends. Identity checks
+// client certificates on each request.
 func (r *Role) consoleTLS() *tls.Config {
 	var current atomic.Pointer[tls.Config]
 	certificates, keys := new(servercert.Copy), new(tickets)
@@ -76,7 +76,7 @@ func relayedWebTLS(keys *tickets, certificates *servercert.Copy, clientNames [][
 	return c
 }
 
-// whileLinked ends requests when identity falls silent.
+// whileLinked cancels requests when identity stops responding.
 func (r *Role) whileLinked(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
 		ctx, cancel := context.WithCancel(request.Context())

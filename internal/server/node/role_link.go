@@ -31,14 +31,14 @@ const (
 	linkRaw    = "raw"    // to console, by identity: MQTT and ACME on the HTTPS port
 )
 
-// A roleStatus is what a role tells identity when they connect.
+// A roleStatus is a role's report to identity when they connect.
 type roleStatus struct {
 	Port   int                 // the public one, if it has one
 	Folder string              // identifies its data folder, if that holds data
 	Damage []corruption.Report // not announced yet
 }
 
-// webSettings are what the console role needs for TLS.
+// webSettings are the TLS settings of the console role.
 type webSettings struct {
 	Certificates []byte
 	ClientNames  [][]byte
@@ -126,7 +126,7 @@ func (f *folder) greetIdentity(nc net.Conn) error {
 	return err
 }
 
-// readOrCreate returns the line in a file, which is first if the file was missing.
+// readOrCreate returns the line in a file. If the file is missing, it creates it with the line first.
 func (f *folder) readOrCreate(name, first string) (string, error) {
 	b, err := os.ReadFile(f.join(name))
 	if errors.Is(err, fs.ErrNotExist) {

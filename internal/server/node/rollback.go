@@ -13,12 +13,12 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store/postgres"
 )
 
-// A server that starts from a snapshot of its disk cannot tell by itself. Its places for backups may, and so
-// may PostgreSQL. The nodes of a cluster also check each other; see package cluster.
+// A server cannot detect by itself that it has started from a snapshot of its disk. Its backup targets may show it,
+// and so may PostgreSQL. The nodes of a cluster also check each other; see package cluster.
 
 const (
 	// stampFile holds the Unix milliseconds at which a single server with PostgreSQL last ran in the folder.
-	// The database gets the same number afterwards, so it has a higher one only if the folder has gone back.
+	// The database gets the same number afterwards, so its number is higher only if the folder was rolled back.
 	stampFile  = "stamp"
 	stampEvery = time.Minute
 )
@@ -39,7 +39,7 @@ func (n *Node) checkRollback(ctx context.Context) error {
 	return nil
 }
 
-// acceptRollback records a rollback if the configuration names it, and otherwise returns the error that says how.
+// acceptRollback records a rollback if the configuration accepts it. Otherwise it returns an error that explains how to accept it.
 func (n *Node) acceptRollback(ctx context.Context, complete time.Time, evidence string) error {
 	name := complete.UTC().Format("20060102T150405Z")
 	if n.config.AcceptRollback != name {

@@ -42,7 +42,7 @@ func (n *Node) addCommonWork() {
 		{"health checks", n.control.reporter.Run},
 		{"server certificates", n.tls.keepCertificate},
 		{"server certificates", n.tls.certificates.Run},
-		{"services", n.services.Run}, // it names each
+		{"services", n.services.Run}, // it gives each of its loops a part of its own
 		{"the data folder", n.maintainFolder},
 		{"encryption", n.keepSealing},
 		{"the audit log", n.keepAudit},
@@ -59,8 +59,8 @@ func (n *Node) addCommonWork() {
 	}
 }
 
-// Run serves until ctx ends or a store fails, then drains: it stops accepting, tells every client,
-// and returns when all is written and closed, or the disk does not allow that. It is called once.
+// Run serves until ctx ends or a store fails. It then drains: it stops accepting connections, and notifies every client.
+// It returns when everything is written and closed, or when the disk makes that impossible. Call it only once.
 func (n *Node) Run(ctx context.Context) error { return runWatched(ctx, n.health, n.folder, n.run) }
 
 // run is Run in a process that is being watched already.
@@ -108,7 +108,7 @@ func runSteps(ctx context.Context, steps ...func(context.Context) error) error {
 	return nil
 }
 
-// closers close what a process has opened, and nothing that it has borrowed.
+// closers close the resources that a process has opened, and none that it has borrowed.
 type closers []func() error
 
 func (c *closers) onClose(closer func() error) { *c = append(*c, closer) }

@@ -15,8 +15,8 @@ import (
 // rest is sealed while the server runs.
 const sealAtStart = 10 * time.Second
 
-// sealOldData seals what an earlier release stored in the clear, and has SQLite forget the
-// clear text. A failure does not stop the start: what is not sealed yet can be read.
+// sealOldData seals the data that an earlier release stored unencrypted, and has SQLite erase the
+// clear text. A failure does not stop the start, because unsealed data is still readable.
 func (s *state) sealOldData(ctx context.Context) {
 	limited, cancel := context.WithTimeout(ctx, sealAtStart)
 	defer cancel()
@@ -34,7 +34,7 @@ func (s *state) sealOldData(ctx context.Context) {
 	}
 }
 
-// keepSealing finishes what sealOldData left.
+// keepSealing seals the data that sealOldData did not finish.
 func (s *state) keepSealing(ctx context.Context) {
 	seal := background.Job{
 		Do:      s.sealOld,
@@ -49,7 +49,7 @@ func (s *state) keepSealing(ctx context.Context) {
 // sealOld seals personal data and the URLs of webhooks. A failure with one does not hold up the other.
 func (s *state) sealOld(ctx context.Context) error {
 	personal := s.audit.SealOld(ctx)
-	addresses := alert.MoveOldAddresses(context.WithoutCancel(ctx), s.db) // a start waits for it, or they would miss alerts
+	addresses := alert.MoveOldAddresses(context.WithoutCancel(ctx), s.db) // no timeout, or these addresses would miss alerts
 	urls := sealed.UpgradeURLs(ctx, s.db, func() error {
 		stored := alert.SealOldURLs(ctx, s.db, s.ring)
 		return errors.Join(stored, alert.RedactOldURLs(ctx, s.audit))

@@ -164,7 +164,7 @@ func webhookSettings(c config.Config) (webhook.Guard, *x509.CertPool, error) {
 	return guard, roots, err
 }
 
-// routeEnds returns the destinations that a worker on another node may reach.
+// routeEnds returns the destinations that the route workers on this node may reach.
 func routeEnds(c config.Config) (forwarding.Ends, error) {
 	guard, roots, err := webhookSettings(c)
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// ListFormer returns what the node of a data folder has set aside when another region was promoted.
+// ListFormer returns the data that the node of a data folder set aside when another region was promoted.
 func ListFormer(data string) ([]cluster.FormerData, error) {
 	f := &folder{path: data}
 	if err := f.checkUsed(); err != nil {

@@ -19,7 +19,7 @@ import (
 const (
 	// replicaWait is how far the database's replica may be behind in a drill or a rotation.
 	replicaWait = 30 * time.Second
-	// heartbeatEvery bounds by how much promote understates up to when an idle database is complete.
+	// heartbeatEvery bounds how much too early promote may report the time up to which an idle database is complete.
 	heartbeatEvery = 2 * time.Second
 )
 
@@ -133,7 +133,7 @@ func (t *controlTerm) awaitDatabaseReplica(ctx context.Context) error {
 	return servers.AwaitReplica(ctx)
 }
 
-// sendHeartbeats lets the database's replica tell up to when it is complete, while there is a standby and until ctx ends.
+// sendHeartbeats writes heartbeats that show up to when the database's replica is complete. It does so while there is a standby, until ctx ends.
 func (t *controlTerm) sendHeartbeats(ctx context.Context) {
 	db, ok := t.db.(*postgres.DB)
 	if !ok {

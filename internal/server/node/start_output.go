@@ -40,7 +40,7 @@ func (n *Node) Ready() Ready {
 	return r
 }
 
-// KeepWelcome seals the text of a start into the data folder, in place of the previous one.
+// KeepWelcome saves the output of a start, sealed, in the data folder. It replaces the previous output.
 func (r Ready) KeepWelcome(text []byte) error {
 	sealed, err := r.folder.keys.master.Seal(welcomeFile, text)
 	if err != nil {
@@ -49,7 +49,7 @@ func (r Ready) KeepWelcome(text []byte) error {
 	return r.folder.write(welcomeFile, sealed, 0o600)
 }
 
-// ReadWelcome returns what KeepWelcome kept in a data folder. The server may be running.
+// ReadWelcome returns the text that KeepWelcome saved in a data folder. The server may be running.
 func ReadWelcome(ctx context.Context, c config.Config) ([]byte, error) {
 	dir := c.Data
 	if err := Waiting(dir); err != nil {

@@ -42,7 +42,7 @@ func (f *folder) isEmpty(dir string) bool {
 }
 
 // openOwnDatabase opens and unlocks control's database outside a cluster. peers are the roles in other processes.
-// It refuses to start while a store is with another process than they say, and reports a store that has vanished.
+// It refuses to start if a store is not in the process where peers implies it is, and reports a store that has vanished.
 func (s *stores) openOwnDatabase(ctx context.Context, peers map[string]*rolelink.Peer) error {
 	f := s.folder
 	var vanished []corruption.Report
