@@ -13,7 +13,7 @@ import (
 // ClusterPort is the default port for traffic between the nodes of a cluster.
 const ClusterPort = "8447"
 
-// The limits of package cluster.
+// These repeat the limits of package cluster.
 const (
 	minSeeds  = 3
 	maxGroups = 32

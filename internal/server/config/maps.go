@@ -15,7 +15,7 @@ type Map struct {
 	Attribution string `yaml:"attribution"`
 }
 
-// plainHost is what may stand in a content security policy.
+// plainHost matches the hosts that are safe to put into a content security policy.
 var plainHost = regexp.MustCompile(`^[A-Za-z0-9.-]+(:[0-9]+)?$`)
 
 // validate reports every mistake in m to fail.

@@ -38,7 +38,7 @@ type Peer struct {
 	SecretFile string `yaml:"secret_file"`
 }
 
-// Only reports whether role is all that the process does.
+// Only reports whether role is the only role of the process.
 func (c Config) Only(role string) bool { return len(c.Roles) == 1 && c.Roles[0] == role }
 
 // Has reports whether role is named in Roles.

@@ -13,7 +13,7 @@ import (
 func cluster(ctx context.Context, data string) (all []Finding) {
 	const about = "cluster"
 	if node.WaitingForKey(data) != nil {
-		return nil // keyService says so
+		return nil // keyService reports this case
 	}
 	if err := node.Waiting(data); err != nil {
 		return []Finding{bad(about, errs.Message(err), "see: keepmq manual guides/cluster")}

@@ -5,8 +5,8 @@ import (
 	"github.com/keepmq/keepmq/internal/server/node"
 )
 
-// parts returns what the server that runs in a data folder says about its own parts.
-// For a node of a cluster, that is among the cluster's problems.
+// parts returns the trouble that the server running in a data folder reports about its own parts.
+// A node of a cluster reports that trouble among the cluster's problems instead.
 func parts(data string) []Finding {
 	trouble, running := node.Trouble(data)
 	if !running || node.IsMember(data) {

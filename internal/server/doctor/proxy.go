@@ -23,7 +23,7 @@ func proxies(c config.Proxy) []Finding {
 	return []Finding{good(about, "PROXY headers are accepted from "+strings.Join(c.Trusted, ", "))}
 }
 
-// isWidePublicRange reports whether a range is larger than those in which providers keep their load balancers.
+// isWidePublicRange reports whether a range is public, and larger than the ranges that providers use for load balancers.
 func isWidePublicRange(p netip.Prefix) bool {
 	for _, text := range []string{"10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "fc00::/7", "fe80::/10"} {
 		internal := netip.MustParsePrefix(text)

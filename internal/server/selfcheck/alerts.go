@@ -12,13 +12,13 @@ import (
 
 func isFullDisk(r health.Report) bool { return r.Kind == health.Disk && r.State == health.Failed }
 
-// A period is when a disk was full. That of a disk which still is ends now.
+// A period is the time during which a disk was full. If the disk is still full, the period ends now.
 type period struct{ from, to time.Time }
 
-// retriedWithin is how long after a full disk the work that suffered from it has usually been tried again.
+// retriedWithin is the time after a full disk within which the work that failed because of it has usually been retried.
 const retriedWithin = 2 * time.Minute
 
-// extend adds the present to p if any disk is full, and reports whether one is.
+// extend extends p to the present if any disk is full, and reports whether one is.
 func (p *period) extend(processes []Process) (full bool) {
 	for _, process := range processes {
 		i := slices.IndexFunc(process.Trouble, isFullDisk)
@@ -42,7 +42,7 @@ func (p *period) explains(r health.Report) bool {
 // forAdministrators returns the alerts about the processes. They go to the first organisation, which may have
 // members who do not administer the server, so they leave out the causes.
 //
-// One cause raises one alert: the loops of a process share theirs, and what merely suffers from a full disk raises none.
+// One cause raises one alert: the loops of a process share one, and a failure that a full disk explains raises none.
 func forAdministrators(processes []Process, full period) []alert.Trouble {
 	var all []alert.Trouble
 	for _, p := range processes {
@@ -58,7 +58,7 @@ func forAdministrators(processes []Process, full period) []alert.Trouble {
 			if p.Name != "" && r.Kind != health.Peer {
 				t.Subject += " of " + p.Name
 			}
-			if isFullDisk(r) { // a disk that has got fuller must not send the all-clear of its warning
+			if isFullDisk(r) { // the earlier warning must not be announced as resolved when the disk becomes full
 				all = append(all, alert.Trouble{Rule: alert.RuleDiskFilling, Subject: t.Subject, Outdone: true})
 			}
 			i := slices.IndexFunc(all, func(x alert.Trouble) bool { return x.Rule == t.Rule && x.Subject == t.Subject })
@@ -72,7 +72,7 @@ func forAdministrators(processes []Process, full period) []alert.Trouble {
 	return all
 }
 
-// ruleOf returns the alert for a report, or no rule.
+// ruleOf returns the alert rule and subject for a report. The rule is empty if the report raises no alert.
 func ruleOf(r health.Report) (rule, subject string) {
 	switch {
 	case r.Fatal || r.Kind == health.Restart: // the next process continues the alert of the failed one
@@ -88,7 +88,7 @@ func ruleOf(r health.Report) (rule, subject string) {
 	case r.Kind == health.Work:
 		return alert.RuleServerFailed, "background work"
 	case r.Kind == health.Outside:
-		return "", "" // its monitor misses the calls, and says so
+		return "", "" // the outside monitor reports the missing calls itself
 	}
 	return alert.RuleServerFailed, r.Part
 }

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// A disk is low when less than a quarter of it is left above ballast.RefuseBelow, or less than maxMargin.
+	// A disk is low when its free space above ballast.RefuseBelow is less than the smaller of maxMargin and a quarter of its size.
 	maxMargin = 2 << 30
 
 	// A disk is filling when it has lost space in each of the last trendSteps periods of sampleEvery,
@@ -30,14 +30,14 @@ func (m *Monitor) WatchDisk(dir string) {
 	var disk diskProbe
 	m.Watch("disk", func() health.Status {
 		usage, err := vfs.Default.GetDiskUsage(dir)
-		if err != nil || usage.TotalBytes == 0 { // not every file system can tell
+		if err != nil || usage.TotalBytes == 0 { // not every file system reports it
 			return health.Status{Kind: health.Disk, State: health.Working}
 		}
 		return disk.judge(int64(usage.AvailBytes), int64(usage.TotalBytes))
 	})
 }
 
-// DiskStatus judges a disk by one look at it.
+// DiskStatus returns the status of a disk from a single sample.
 func DiskStatus(free, size int64) health.Status { return new(diskProbe).judge(free, size) }
 
 // A diskProbe follows the free space of a disk.
@@ -48,7 +48,7 @@ type diskProbe struct {
 	sampled time.Time
 }
 
-// judge returns the status of a disk. Each state ends only at a better level than it began.
+// judge returns the status of a disk. It has hysteresis: leaving a state needs more free space than the level that caused it.
 func (d *diskProbe) judge(free, size int64) health.Status {
 	d.mu.Lock()
 	defer d.mu.Unlock()

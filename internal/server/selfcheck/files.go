@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/system"
 )
 
-// Percentages of the limit of open files. Clients may use 80, and those of one address 60.
+// Percentages of the limit of open files. All clients together may use 80%, and the clients of one address 60%.
 const (
 	filesWarnAt = 50
 	filesFineAt = 40

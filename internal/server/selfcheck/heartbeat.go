@@ -76,7 +76,7 @@ func (h Heartbeat) Run(ctx context.Context) {
 func (h Heartbeat) call(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, h.URL, nil) // older releases of Uptime Kuma take no other method
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, h.URL, nil) // older releases of Uptime Kuma accept only GET
 	if err != nil {
 		return errors.New("the URL is malformed")
 	}

@@ -32,7 +32,7 @@ const (
 	troubledStopTime = 8 * time.Second
 )
 
-// A Probe looks at a part. It must not wait for another process.
+// A Probe checks a part. It must not wait for another process.
 type Probe func() health.Status
 
 // A Monitor watches one process.
@@ -75,7 +75,7 @@ func (m *Monitor) PreviousOutage() Outage {
 	return m.previous
 }
 
-// Probe looks at all parts now.
+// Probe checks all parts now.
 func (m *Monitor) Probe() {
 	m.mu.Lock()
 	probes := maps.Clone(m.probes)
@@ -95,7 +95,7 @@ func (m *Monitor) Ready() error {
 	return nil
 }
 
-// Abort has Run return at once, because a store has failed. A node of a cluster does so, since the others take over sooner then.
+// Abort makes Run return at once, because a store has failed. A cluster node calls it, so that the others take over sooner.
 func (m *Monitor) Abort(part string, cause error) {
 	m.Set(part, FailedStore(part, cause))
 	select {

@@ -33,7 +33,7 @@ func ReadRecord(file io.ReaderAt) []health.Report {
 	return reports
 }
 
-// KeepRecord has m keep its record in a file. If that says that a store had failed, m reports the restart for a while.
+// KeepRecord makes m keep its record in a file. If the file shows that a store had failed, m reports the restart for a while.
 func (m *Monitor) KeepRecord(file *os.File) {
 	earlier := append(ReadRecord(file), markedFailure(file)...)
 	i := slices.IndexFunc(earlier, func(r health.Report) bool { return r.Fatal })
@@ -62,7 +62,7 @@ func (m *Monitor) KeepRecord(file *os.File) {
 	}
 }
 
-// save needs m.noting. After an error the next call tries again: the log has the reports too.
+// save writes the record. m.noting is held. An error is ignored, since the next call tries again and the log has the reports too.
 func (m *Monitor) save(trouble []health.Report) {
 	m.mu.Lock()
 	file := m.record
@@ -82,7 +82,7 @@ func (m *Monitor) save(trouble []health.Report) {
 	}
 }
 
-// markSize is that of a record which says only that a store has failed. Cutting a file often works when writing it does not.
+// markSize is the size of a record that says only that a store has failed. Truncating a file often works when writing it does not.
 const markSize = 1
 
 func markFailure(file *os.File) { _ = file.Truncate(markSize) } // nothing else is left to try

@@ -18,11 +18,11 @@ import (
 
 const (
 	reportEvery = time.Second
-	// An organisation's events have stalled if their progress is the same at stalledAfter looks in a row.
-	// Counting looks rather than time keeps a machine that was suspended from seeing a stall.
+	// An organisation's events have stalled if their progress is the same in stalledAfter samples in a row.
+	// Counting samples rather than time keeps a machine that was suspended from seeing a stall.
 	lookEvery    = 10 * time.Second
 	stalledAfter = 3
-	// briefOutage is the longest outage of which the organisations are not told. Their devices send again.
+	// briefOutage is the longest outage that is not reported to the organisations. Their devices resend their messages.
 	briefOutage = 30 * time.Second
 	// noticedWithin is how much sooner than the probe a store may find its disk full.
 	noticedWithin = 3 * probeEvery
@@ -34,25 +34,25 @@ type Process struct {
 	Trouble []health.Report
 }
 
-// Progress is how far the events of an organisation are recorded and, if it has alarm rules, judged.
+// Progress is how far the events of an organisation have been recorded and, if it has alarm rules, evaluated.
 type Progress struct {
 	Through  time.Time
 	HasRules bool
 }
 
-// A ReporterConfig is what a Reporter works with. All fields are required.
+// A ReporterConfig has the inputs of a Reporter. All fields are required.
 type ReporterConfig struct {
 	Monitor *Monitor
 	Alerts  *alert.Service
 	Log     *slog.Logger
 	// Processes returns all processes, this one included. It must not wait for any.
 	Processes func() []Process
-	// Progress returns that of each organisation whose events are recorded. It also has idle ones move on for the next call.
+	// Progress returns the progress of each organisation whose events are recorded. It also polls idle ones, so that they advance by the next call.
 	Progress func() map[auth.OrgID]Progress
 }
 
-// A Reporter tells the administrators of the installation's trouble, and each organisation of what that means for it.
-// One runs in an installation, beside its database.
+// A Reporter reports the installation's trouble to the administrators, and its consequences to each organisation.
+// An installation runs one Reporter, beside its database.
 type Reporter struct {
 	cfg   ReporterConfig
 	looks map[auth.OrgID]look // only lookAtProgress uses it
@@ -60,8 +60,8 @@ type Reporter struct {
 
 	mu      sync.Mutex // guards the fields below
 	refused map[auth.OrgID]refusals
-	paused  map[auth.OrgID]time.Time // since when the alarms of an organisation have not been judged
-	past    []alert.Trouble          // that is yet to be given to the alerts
+	paused  map[auth.OrgID]time.Time // since when the alarms of an organisation have not been evaluated
+	past    []alert.Trouble          // past trouble that has not been passed to the alerts yet
 }
 
 // A look is the progress of an organisation, and how long it has been the same.
@@ -91,7 +91,7 @@ func (r *Reporter) NoteRefused(org auth.OrgID) {
 	r.refused[org] = x
 }
 
-// Healthy reports whether no part of any process has failed, also shortly before a restart.
+// Healthy reports whether no part of any process has failed, either now or shortly before a restart.
 func (r *Reporter) Healthy() bool {
 	unwell := func(x health.Report) bool { return x.State == health.Failed || x.Kind == health.Restart }
 	for _, p := range r.cfg.Processes() {
@@ -102,7 +102,7 @@ func (r *Reporter) Healthy() bool {
 	return r.cfg.Monitor.Ready() == nil
 }
 
-// Run keeps the alerts in line with the health until ctx ends.
+// Run raises and resolves alerts as the health changes, until ctx ends.
 func (r *Reporter) Run(ctx context.Context) {
 	var looking sync.WaitGroup
 	defer r.cfg.Monitor.Remove(PartEvents)
@@ -115,7 +115,7 @@ func (r *Reporter) Run(ctx context.Context) {
 	})
 }
 
-// PartEvents is the part that has failed while the events of any organisation are not being recorded or judged.
+// PartEvents is the part that counts as failed while the events of any organisation are not being recorded or evaluated.
 const PartEvents = "recording and alarms"
 
 func (r *Reporter) lookAtProgress() {
@@ -138,7 +138,7 @@ func (r *Reporter) lookAtProgress() {
 		}
 		stalled = append(stalled, string(org))
 		if p.HasRules {
-			paused[org] = l.moved.Add(-lookEvery) // it last moved between the two looks
+			paused[org] = l.moved.Add(-lookEvery) // it last moved between that sample and the one before
 		}
 	}
 	r.looks = looks
@@ -162,7 +162,7 @@ func eventsStatus(stalled []string) health.Status {
 	}
 }
 
-// noteOutage tells the organisations with alarm rules of a long time between a failure and the restart.
+// noteOutage notifies the organisations that have alarm rules if a long time passed between a failure and the restart.
 func (r *Reporter) noteOutage(all map[auth.OrgID]Progress) {
 	outage := r.cfg.Monitor.PreviousOutage()
 	if outage.To.Sub(outage.From) <= briefOutage || time.Since(outage.To) > time.Hour {
@@ -187,7 +187,7 @@ func (r *Reporter) takePast() []alert.Trouble {
 	return past
 }
 
-// current returns all that somebody should know now.
+// current returns all trouble that should be reported now.
 func (r *Reporter) current() []alert.Trouble {
 	processes := r.cfg.Processes()
 	diskFull := r.full.extend(processes)
@@ -206,7 +206,7 @@ func (r *Reporter) current() []alert.Trouble {
 	return all
 }
 
-// Concerning returns what the members of an organisation should know now, in sentences.
+// Concerning returns, as sentences, the current trouble that affects the members of an organisation.
 func (r *Reporter) Concerning(org auth.OrgID) []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -220,7 +220,7 @@ func (r *Reporter) Concerning(org auth.OrgID) []string {
 	return all
 }
 
-// Sentences returns the trouble as administrators read it, with causes and remedies. It leaves out what suffers from a full disk.
+// Sentences returns the trouble for administrators, with causes and remedies. It leaves out the failures that a full disk explains.
 func (p Process) Sentences() []string {
 	var full period
 	full.extend([]Process{p})
