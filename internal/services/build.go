@@ -456,7 +456,7 @@ func (s *Set) buildIncidents() {
 // latestValues lets the inventory, which lies below the history, sort by readings.
 type latestValues struct{ history *history.Service }
 
-// each is inventory.Config.Latest. It refuses a channel without readings, so that a list by name does not pass for a ranking.
+// each is inventory.Config.Latest. It refuses a channel without readings, so that a list in name order is not mistaken for a ranking.
 func (l latestValues) each(ctx context.Context, a iam.Actor, org auth.OrgID, channel string, visit func(string, inventory.Value)) error {
 	reader, err := l.history.Reader(ctx, a, org)
 	if err != nil {

@@ -35,7 +35,7 @@ func (s *Set) HookInto(c *broker.Config) {
 // noteConnect reports a new connection to presence, the activity log, applications and alerts.
 func (s *Set) noteConnect(c broker.Connect) {
 	if c.Who.Org == quickstart.Org {
-		return // nothing is recorded about anonymous visitors
+		return // nothing is recorded about the clients of quickstart
 	}
 	f := alert.Fact{Kind: alert.Connected, Org: c.Who.Org, Who: c.Who.Kind.String() + ":" + c.Who.ID, Client: c.Client, Address: c.Address}
 	if c.Takeover {

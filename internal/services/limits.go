@@ -46,7 +46,7 @@ func (s meter) Usage(ctx context.Context, org auth.OrgID, typ string) (map[quota
 		return nil, err
 	}
 	recorded, channels, err := s.historyUsage(ctx, org)
-	if err != nil && errs.CodeOf(err) != errs.Unavailable { // the rest is of use while the history role is away
+	if err != nil && errs.CodeOf(err) != errs.Unavailable { // the other figures are still useful while the history role is down
 		return nil, err
 	}
 	used := map[quota.Limit]int64{
@@ -118,7 +118,7 @@ func (s *Set) watchLimits(ctx context.Context) {
 	}
 	watch := limits.Watch{Limits: s.Registry.Limits, Usage: s.Meter.Usage, Warn: warn}
 	isNear := func(ctx context.Context, a alert.Alert) (bool, error) {
-		_, _, err := s.historyUsage(ctx, a.Org) // usage counts a history that is away as empty
+		_, _, err := s.historyUsage(ctx, a.Org) // Usage counts an unavailable history as empty
 		return watch.IsNear(a.Org, a.Subject), err
 	}
 	watch.Checked = func(ctx context.Context) error { return s.Alerts.Recheck(ctx, isNear, "limit.near") }
@@ -161,7 +161,7 @@ func (s *Set) HistoryChannels(ctx context.Context, org auth.OrgID) (int64, error
 	return limits.Get(quota.OrgHistoryChannels), err
 }
 
-// followLimitLog raises an alert when a client reaches a limit, and removes the limit events of devices that go.
+// followLimitLog raises an alert when a client reaches a limit, and removes the limit events of devices that are erased, reused or handed over.
 func (s *Set) followLimitLog() {
 	s.limitLog.Watch(func(e quota.Event) {
 		s.Alerts.Note(alert.Fact{Kind: alert.LimitReached, Org: auth.OrgID(e.Org), Who: "limit:" + e.Limit.String(), Client: e.Client})

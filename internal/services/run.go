@@ -142,7 +142,7 @@ func (s *Set) TypeChanged(ctx context.Context, c devices.TypeChange) {
 	s.History.TypeChanged(ctx, c)
 	s.Alarms.Reload(c.Org)
 	if !c.Mapped && !c.Decoder {
-		return // the next pass of the others removes the remains of a deleted mapping
+		return // Latest and Twin remove the remains of a deleted mapping in their next pass
 	}
 	s.Latest.TypeChanged(ctx)
 	s.Twin.TypeChanged(ctx)

@@ -168,7 +168,7 @@ type Process struct {
 	MaxHTTPS  int                                   // how many connections the HTTPS port accepts
 	Stop      <-chan struct{}                       // closed when the server is about to stop
 	Topology  keys.Topology                         // the processes that hold keys; nil: only this one
-	Warnings  queueadmin.Warnings                   // of the engine, about queues that fill up
+	Warnings  queueadmin.Warnings                   // the engine's warnings about queues that fill up
 	Backups   backup.Config                         // Open adds the stores and the services
 
 	Networks     *localnet.List   // the private networks that routes may reach; nil: the stored ones
