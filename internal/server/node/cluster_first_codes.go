@@ -67,29 +67,36 @@ func (m *Member) welcome(ctx context.Context, rescue bool, ready func(Ready) err
 	if m.cluster.IsBroker() {
 		return m.announceBroker(ctx, ready)
 	}
-	for wait, warned := time.Duration(0), time.Now(); m.front.awaitSettings(ctx, wait); {
+	var wait time.Duration
+	warned := time.Now()
+	for m.front.awaitSettings(ctx, wait) {
 		if rescue && m.checkPrimary() != nil {
 			m.log.Error("--rescue is ignored on a standby; use it on a node of the primary region")
 			rescue = false
 		}
 		w, err := m.fetchWelcome(ctx, rescue)
-		switch wait = time.Minute; {
-		case ready == nil:
-		case err != nil:
+		wait = time.Minute
+		if ready == nil { // it has been called; the fetch only renews the files
+			continue
+		}
+		if err != nil {
 			wait = 100 * time.Millisecond
 			if time.Since(warned) > 10*time.Second {
 				warned = time.Now()
 				m.log.Warn("waiting for the cluster; see keepmq cluster status", "err", err)
 			}
-		case m.awaitFront(ctx):
-			if !rescue {
-				m.addFirstCodes(ctx, &w)
-			}
-			if err := ready(m.ready(w)); err != nil {
-				return err
-			}
-			ready, rescue = nil, false
+			continue
 		}
+		if !m.awaitFront(ctx) {
+			continue
+		}
+		if !rescue {
+			m.addFirstCodes(ctx, &w)
+		}
+		if err := ready(m.ready(w)); err != nil {
+			return err
+		}
+		ready, rescue = nil, false
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/integration/bridge"
 )
@@ -46,9 +45,6 @@ func comparisonOf(c *bridge.Comparison) *RetainedComparison {
 }
 
 func (s *server) syncBridge(ctx context.Context, actor iam.Actor, in *InBridge) (*body[Bridge], error) {
-	if s.Bridges == nil {
-		return nil, errs.E(errs.NotFound, "this server runs no bridges")
-	}
 	if err := s.Bridges.Sync(ctx, actor, in.org(), in.Name); err != nil {
 		return nil, err
 	}

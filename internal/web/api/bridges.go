@@ -10,7 +10,6 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/applications"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/integration/bridge"
 )
 
 func (s *server) bridgeRoutes(r router) {
@@ -91,10 +90,7 @@ func (s *server) bridge(b applications.Bridge) Bridge {
 	for _, r := range b.Routes {
 		x.Routes = append(x.Routes, BridgeRoute{r.Direction, r.Filter, int(r.QoS), r.Local, r.Remote})
 	}
-	is := bridge.State{Status: bridge.Stopped}
-	if s.Bridges != nil {
-		is = s.Bridges.State(b)
-	}
+	is := s.Bridges.State(b)
 	x.State = BridgeState{is.Status, optional(is.Since), is.Error, optional(is.Failed), is.In, is.Out, is.Lost, is.Refusal, comparisonOf(is.Retained)}
 	return x
 }

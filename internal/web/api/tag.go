@@ -117,7 +117,7 @@ func (s *server) unchanged(ctx huma.Context, next func(huma.Context)) {
 	const attempts = 10
 	r, w := humago.Unwrap(ctx)
 	want := r.Header.Values("If-Match")
-	if len(want) == 0 || s.Audit == nil {
+	if len(want) == 0 {
 		next(ctx)
 		return
 	}

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -72,7 +71,7 @@ func alertTabs(org auth.OrgID, here string) []tab {
 func (s *server) showAlerts(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	ctx, q := r.Context(), r.URL.Query()
 	p := alertsPage{said: what, State: cmp.Or(q.Get("show"), alert.Open)}
-	if p.frame, err = s.watched(r, actor); err != nil {
+	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
 	p.Tabs = alertTabs(p.Org.ID, p.State)
@@ -95,14 +94,6 @@ func (s *server) showAlerts(w http.ResponseWriter, r *http.Request, actor iam.Ac
 		p.Pages.First = pageOf("/alerts", p.Org.ID, "show", p.State)
 	}
 	return s.render(w, r, p.status(), "alerts.html", p)
-}
-
-// watched is the frame of a page about alerts.
-func (s *server) watched(r *http.Request, actor iam.Actor) (frame, error) {
-	if s.Alerts == nil {
-		return frame{}, errs.E(errs.NotFound, "This server has no alerts.")
-	}
-	return s.frame(r, actor)
 }
 
 // whom returns whom an alert is about, with the name of a person as far as they are a

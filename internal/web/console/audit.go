@@ -47,9 +47,6 @@ type auditRow struct {
 // names none, of the installation.
 func (s *server) audit(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	ctx := r.Context()
-	if s.Audit == nil {
-		return errs.E(errs.NotFound, "This server shows no audit log.")
-	}
 	q := r.URL.Query()
 	org := q.Get("org")
 	if _, err := auth.ParseOrgID(org); org != "" && err != nil {
@@ -144,7 +141,7 @@ func visible(s string) string {
 
 func (s *server) exportAudit(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	org := r.FormValue("org")
-	if _, err := auth.ParseOrgID(org); s.Audit == nil || org != "" && err != nil {
+	if _, err := auth.ParseOrgID(org); org != "" && err != nil {
 		return s.notFound(w, r)
 	}
 	scope, err := s.registry.Orgs.MayReadAudit(r.Context(), actor, auth.OrgID(org))

@@ -38,10 +38,7 @@ func (s *server) bridgesPage(w http.ResponseWriter, r *http.Request, actor iam.A
 		return err
 	}
 	for _, b := range all {
-		row := bridgeRow{Bridge: b, State: bridge.State{Status: bridge.Stopped}}
-		if s.Bridges != nil {
-			row.State = s.Bridges.State(b)
-		}
+		row := bridgeRow{Bridge: b, State: s.Bridges.State(b)}
 		p.Bridges = append(p.Bridges, row)
 	}
 	p.Form = bridgeForm(r, p.frame)
@@ -75,9 +72,6 @@ func (s *server) changeBridge(r *http.Request, actor iam.Actor, org auth.OrgID) 
 		return s.registry.Applications.SetBridgeDisabled(r.Context(), actor, org, posted(r, "bridge"), do == "disable")
 	case "delete":
 		return s.registry.Applications.DeleteBridge(r.Context(), actor, org, posted(r, "bridge"))
-	}
-	if s.Bridges == nil {
-		return errs.E(errs.NotFound, "this server runs no bridges")
 	}
 	if posted(r, "do") == "sync" {
 		return s.Bridges.Sync(r.Context(), actor, org, posted(r, "bridge"))

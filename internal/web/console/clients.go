@@ -98,12 +98,10 @@ func (s *server) brokerStats(w http.ResponseWriter, r *http.Request, actor iam.A
 		return err
 	}
 	p := statsPage{frame: f, Stats: stats}
-	if s.UsageLog != nil {
-		now, err := s.UsageLog.Present(r.Context(), actor, f.Org.ID)
-		if err != nil {
-			return err
-		}
-		p.Now = &now
+	now, err := s.UsageLog.Present(r.Context(), actor, f.Org.ID)
+	if err != nil {
+		return err
 	}
+	p.Now = &now
 	return s.render(w, r, http.StatusOK, "stats.html", p)
 }

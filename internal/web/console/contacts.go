@@ -86,7 +86,7 @@ func (contactsPage) Badge(s alert.Severity) string { return severityBadge(s) }
 func (s *server) showContacts(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	ctx, q := r.Context(), r.URL.Query()
 	p := contactsPage{said: what, Mail: s.registry.People.SendsMail(), Rules: alert.Rules(), Search: strings.TrimSpace(q.Get("search"))}
-	if p.frame, err = s.watched(r, actor); err != nil {
+	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
 	all, err := s.Alerts.Contacts(ctx, actor, p.Org.ID)
@@ -139,7 +139,7 @@ func (p contactPage) Due() bool {
 }
 
 func (s *server) showNewContact(w http.ResponseWriter, r *http.Request, actor iam.Actor, p contactPage) (err error) {
-	if p.frame, err = s.watched(r, actor); err != nil {
+	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
 	if !p.MayForAll("alert:write") {
@@ -159,7 +159,7 @@ func (s *server) showNewContact(w http.ResponseWriter, r *http.Request, actor ia
 // showContact shows p.Contact, or else the one in the path.
 func (s *server) showContact(w http.ResponseWriter, r *http.Request, actor iam.Actor, p contactPage) (err error) {
 	ctx, after := r.Context(), r.URL.Query().Get("after")
-	if p.frame, err = s.watched(r, actor); err != nil {
+	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
 	if p.Contact.Recipient == nil {

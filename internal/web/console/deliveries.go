@@ -30,7 +30,7 @@ func (deliveryPage) Millis(d time.Duration) int64 { return d.Milliseconds() }
 
 func (s *server) showDelivery(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
 	p := deliveryPage{said: what}
-	if p.frame, err = s.watched(r, actor); err != nil {
+	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
 	if p.Hook, err = s.Alerts.OneWebhook(r.Context(), actor, p.Org.ID, r.PathValue("id")); err != nil {

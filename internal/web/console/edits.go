@@ -119,7 +119,7 @@ func readEdits(r *http.Request) error {
 func (s *server) whoChanged(r *http.Request, actor iam.Actor, from pageform.Source) string {
 	const unknown = "Somebody"
 	f, err := s.frame(r, actor)
-	if err != nil || s.Audit == nil {
+	if err != nil {
 		return unknown
 	}
 	scope := audit.Scope{Org: f.Org.ID}

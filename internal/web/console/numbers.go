@@ -74,9 +74,6 @@ type past struct {
 
 // numbers returns what an organisation used in the last hour, day or month.
 func (s *server) numbers(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	if s.UsageLog == nil {
-		return errs.E(errs.NotFound, "This server does not record usage.")
-	}
 	org, err := s.queryOrg(r, actor)
 	if err != nil {
 		return err
@@ -118,9 +115,6 @@ func (s *server) liveNumbers(w http.ResponseWriter, r *http.Request, actor iam.A
 	org, err := s.queryOrg(r, actor)
 	if err != nil {
 		return err
-	}
-	if s.UsageLog == nil {
-		return errs.E(errs.NotFound, "This server does not record usage.")
 	}
 	if _, err := s.UsageLog.Present(r.Context(), actor, org.ID); err != nil {
 		return err

@@ -66,9 +66,6 @@ func (s *server) deleteOfflineSessions(r *http.Request, actor iam.Actor, org aut
 
 // deleteOffline deletes or, with dryRun, describes the sessions that the form selects.
 func (s *server) deleteOffline(r *http.Request, actor iam.Actor, org auth.OrgID, dryRun bool) (queueadmin.Offline, error) {
-	if s.Queues == nil {
-		return queueadmin.Offline{}, errs.E(errs.NotFound, "this server keeps no sessions")
-	}
 	filter := queueadmin.OfflineFilter{User: r.FormValue("user")}
 	if text := strings.TrimSpace(r.FormValue("for")); text != "" {
 		period, err := quota.ParsePeriod(text)

@@ -258,7 +258,7 @@ func (s *server) deviceActivity(r *http.Request, actor iam.Actor, p *devicePage)
 		return err
 	}
 	p.Refusals = p.Refusals[:min(len(p.Refusals), maxEvents)]
-	if s.Audit == nil || !p.May("audit:read") {
+	if !p.May("audit:read") {
 		return nil
 	}
 	scope, err := s.registry.Orgs.MayReadAudit(ctx, actor, p.Org.ID)

@@ -194,7 +194,7 @@ func (s *server) messageRoutes(mux *http.ServeMux) {
 // peopleRoutes is the routes of the pages about people, and what they are told.
 func (s *server) peopleRoutes(mux *http.ServeMux) {
 	mux.Handle("GET /alerts", s.person(shows(s.showAlerts)))
-	mux.Handle("POST /alerts", s.person(with(s.watched, s.changeAlert)))
+	mux.Handle("POST /alerts", s.person(with(s.frame, s.changeAlert)))
 	mux.HandleFunc("GET /alerts/told", movedToContacts)
 	mux.HandleFunc("GET /webhooks", movedToContacts)
 	mux.HandleFunc("GET /webhooks/", movedToContacts)
@@ -215,11 +215,11 @@ func (s *server) peopleRoutes(mux *http.ServeMux) {
 	mux.Handle("GET /contacts", s.person(shows(s.showContacts)))
 	mux.Handle("POST /contacts", s.person(with(s.ofOrg, s.submitSubscription)))
 	mux.Handle("GET /contacts/new", s.person(shows(s.showNewContact)))
-	mux.Handle("POST /contacts/new", s.person(with(s.watched, s.createContact)))
+	mux.Handle("POST /contacts/new", s.person(with(s.frame, s.createContact)))
 	mux.Handle("GET /contacts/{id}", s.person(shows(s.showContact)))
-	mux.Handle("POST /contacts/{id}", s.person(with(s.watched, s.changeContact)))
+	mux.Handle("POST /contacts/{id}", s.person(with(s.frame, s.changeContact)))
 	mux.Handle("GET /contacts/{id}/{delivery}", s.person(shows(s.showDelivery)))
-	mux.Handle("POST /contacts/{id}/{delivery}", s.person(with(s.watched, s.resend)))
+	mux.Handle("POST /contacts/{id}/{delivery}", s.person(with(s.frame, s.resend)))
 	mux.Handle("GET /members", s.person(shows(s.showMembers)))
 	mux.Handle("POST /members", s.person(with(s.formOrg, s.changeMembers)))
 	mux.Handle("GET /members/invite", s.person(s.inviteAsk))

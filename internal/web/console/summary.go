@@ -104,7 +104,7 @@ func (s *server) addDevices(ctx context.Context, actor iam.Actor, f frame, x *su
 }
 
 func (s *server) addClients(ctx context.Context, actor iam.Actor, f frame, x *summary) error {
-	if s.UsageLog == nil || f.Org.Profile == records.ProfileIoT2 || x.Loading || x.Counts.Total > 0 {
+	if f.Org.Profile == records.ProfileIoT2 || x.Loading || x.Counts.Total > 0 {
 		return nil
 	}
 	now, err := s.UsageLog.Present(ctx, actor, f.Org.ID)
@@ -134,9 +134,6 @@ func (s *server) addRollouts(ctx context.Context, actor iam.Actor, f frame, x *s
 }
 
 func (s *server) addAlerts(ctx context.Context, actor iam.Actor, f frame, x *summary) error {
-	if s.Alerts == nil {
-		return nil
-	}
 	open, err := s.Alerts.SystemAlerts(ctx, actor, f.Org.ID, alert.Open, "", maxListed+1)
 	if err != nil {
 		return optional(err)
