@@ -20,6 +20,9 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
 
+// timeout bounds the wait for anything that must happen.
+const timeout = patience
+
 // upgradeRequest has the key of the example in RFC 6455 section 1.3.
 const upgradeRequest = "GET /mqtt HTTP/1.1\r\nHost: localhost\r\nConnection: keep-alive, Upgrade\r\nUpgrade: websocket\r\n" +
 	"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Protocol: mqtt\r\n\r\n"
@@ -41,7 +44,7 @@ func (w *world) openRaw(nc net.Conn, early []byte) (*client, *rawSocket) {
 	s := &rawSocket{Conn: nc, in: bufio.NewReader(nc)}
 	c := newClient(w.t, s, mqtt.V5)
 	c.raw(append([]byte(upgradeRequest), early...))
-	_ = nc.SetReadDeadline(time.Now().Add(patience))
+	_ = nc.SetReadDeadline(time.Now().Add(timeout))
 	answer, err := http.ReadResponse(s.in, nil)
 	if err != nil {
 		w.t.Fatal(err)
@@ -132,7 +135,7 @@ func (s *rawSocket) readFrame() error {
 // awaitPong reads until the latest Pong is this one. No data may come meanwhile.
 func (s *rawSocket) awaitPong(t *testing.T, payload string) {
 	t.Helper()
-	_ = s.SetReadDeadline(time.Now().Add(patience))
+	_ = s.SetReadDeadline(time.Now().Add(timeout))
 	for len(s.pongs) == 0 || s.pongs[len(s.pongs)-1] != payload {
 		if err := s.readFrame(); err != nil || len(s.data) > 0 {
 			t.Fatalf("waiting for the Pong %q: % x, %v", payload, s.data, err)
@@ -143,7 +146,7 @@ func (s *rawSocket) awaitPong(t *testing.T, payload string) {
 // awaitEnd requires that the server closes the connection, and sends nothing before.
 func (s *rawSocket) awaitEnd(t *testing.T) {
 	t.Helper()
-	_ = s.SetReadDeadline(time.Now().Add(patience))
+	_ = s.SetReadDeadline(time.Now().Add(timeout))
 	if b, err := s.in.ReadByte(); !errors.Is(err, io.EOF) {
 		t.Fatalf("after the Close frame: %#x, %v", b, err)
 	}

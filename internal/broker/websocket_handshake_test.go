@@ -46,7 +46,7 @@ func TestWebSocketHandshake(t *testing.T) {
 			conf.Certificates = []tls.Certificate{w.pki.issue(string(testOrg)+"/u", time.Hour)}
 		}
 		nc := w.dial(conf)
-		_ = nc.SetDeadline(time.Now().Add(patience))
+		_ = nc.SetDeadline(time.Now().Add(timeout))
 		if _, err := io.WriteString(nc, strings.Replace(upgradeRequest, tt.replace[0], tt.replace[1], 1)); err != nil {
 			t.Fatal(tt.name, err)
 		}

@@ -156,7 +156,7 @@ func TestSlowHeaderDelaysNobodyElse(t *testing.T) {
 // With room for two, the first silent peer gets headerTime, and the others crowdedHeaderTime.
 func TestSilentPeersMakeRoom(t *testing.T) {
 	p := openPort(t, 2)
-	patient := p.send(trusted, "")
+	slow := p.send(trusted, "")
 	early := p.send(trusted, textHeader+"early")
 	served := p.expect("192.0.2.1", "early")
 	silent := p.send(trusted, "")
@@ -164,8 +164,8 @@ func TestSilentPeersMakeRoom(t *testing.T) {
 	p.expect("192.0.2.1", "late")
 	expectClosed(t, silent)
 
-	_, _ = io.WriteString(patient, textHeader+"patient")
-	p.expect("192.0.2.1", "patient")
+	_, _ = io.WriteString(slow, textHeader+"slow")
+	p.expect("192.0.2.1", "slow")
 	_, _ = io.WriteString(early, "x")
 	if _, err := served.Read(make([]byte, 1)); err != nil {
 		t.Errorf("the header's deadline outlives the header: %v", err)

@@ -265,7 +265,7 @@ func TestWithoutALeader(t *testing.T) {
 		if _, err := r.try(1, "new", nil); err == nil || !strings.Contains(err.Error(), "no majority") || time.Since(began) > time.Second {
 			t.Errorf("a new client, after %v: %v", time.Since(began), err)
 		}
-		if err := <-done; !engine.InDoubt(err) || !c.IsLost() || time.Since(began).Round(time.Second) != patience {
+		if err := <-done; !engine.InDoubt(err) || !c.IsLost() || time.Since(began).Round(time.Second) != timeout {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
 	})

@@ -206,14 +206,14 @@ func TestNodeFailsBetweenRounds(t *testing.T) {
 	})
 }
 
-func TestPatienceFollowsProgress(t *testing.T) {
+func TestTimeoutFollowsProgress(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		c := r.connect(0, "c", lasting)
 		load := func(steps ...uint64) {
 			r.crash()
 			for _, records := range steps {
 				r.loaded.Store(records)
-				time.Sleep(patience / 2)
+				time.Sleep(timeout / 2)
 			}
 			r.lead()
 		}

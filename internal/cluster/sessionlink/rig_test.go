@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	testOrg  auth.OrgID = "abc123"
-	patience            = 15 * time.Second
+	testOrg auth.OrgID = "abc123"
+	timeout            = 15 * time.Second
 )
 
 var discard = slog.New(slog.DiscardHandler)
@@ -87,7 +87,7 @@ func inRig(t *testing.T, run func(*testing.T, *rig)) {
 			})
 			defer plain.Close()
 			r.nodes[node] = NewClient(ClientConfig{
-				Engine: plain, Groups: 1, GroupOf: func(engine.PartitionID) int { return 0 }, Patience: patience, Log: discard,
+				Engine: plain, Groups: 1, GroupOf: func(engine.PartitionID) int { return 0 }, Patience: timeout, Log: discard,
 				Loaded: func(int) uint64 { return r.loaded.Load() },
 				Dial: func(ctx context.Context, _ int) (net.Conn, error) {
 					return r.dial(node, func(h *Host, nc net.Conn) { h.Serve(ctx, uint64(node), nc) })

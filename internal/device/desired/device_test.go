@@ -160,7 +160,7 @@ func TestOwnTopics(t *testing.T) {
 	f.must(f.registry.Devices.SetDeviceDisabled(t.Context(), f.admin, f.org, "pump", "7", true))
 	select {
 	case <-device.Done():
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		t.Error("a disabled device stays connected")
 	}
 	_, err = f.registry.Devices.SetMapping(t.Context(), f.admin, f.org, "pump", &mapping.Mapping{State: "site/+/{device}"})

@@ -35,7 +35,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 
-const patience = time.Minute
+const timeout = time.Minute
 
 // A fixture is a Service with a real broker and registry, and an organisation with the device pump:7.
 // Its clock stands still, so that rate limits do not depend on the machine's speed.
@@ -216,7 +216,7 @@ type peer struct {
 // settle waits until no message is under way that a new connection could get as well.
 func (f *fixture) settle() {
 	f.t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		f.mu.Lock()
 		waiting := len(f.outboxes)
 		f.mu.Unlock()
@@ -254,7 +254,7 @@ func (f *fixture) loginOf(id string) client.Config {
 
 func (p peer) next() client.Message {
 	p.f.t.Helper()
-	ctx, cancel := context.WithTimeout(p.f.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(p.f.t.Context(), timeout)
 	defer cancel()
 	m, err := p.Receive(ctx)
 	p.f.must(err)

@@ -28,7 +28,7 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
-const patience = time.Minute
+const timeout = time.Minute
 
 func must[T any](v T, err error) T {
 	if err != nil {
@@ -146,7 +146,7 @@ func (p *plc) until(t *testing.T, n int, command ...any) {
 
 func await(t *testing.T, condition func() (met bool, state any)) {
 	t.Helper()
-	for deadline, tick := time.Now().Add(patience), time.Tick(20*time.Millisecond); ; <-tick {
+	for deadline, tick := time.Now().Add(timeout), time.Tick(20*time.Millisecond); ; <-tick {
 		met, state := condition()
 		if met {
 			return

@@ -228,7 +228,7 @@ func testSourceTimestamps(t *testing.T, p *plc) {
 	// The clock of a device behind the server is an hour slow, and then an hour fast.
 	for i, age := range []time.Duration{time.Hour, -time.Hour} {
 		p.do(t, "set", "Stamped", []int{2 + i}, age.Milliseconds())
-		if at := r.values(0, 3+i)[2+i].Time; time.Since(at).Abs() > patience {
+		if at := r.values(0, 3+i)[2+i].Time; time.Since(at).Abs() > timeout {
 			t.Errorf("the change is at %v", at)
 		}
 	}

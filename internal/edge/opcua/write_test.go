@@ -26,7 +26,7 @@ func writeNode(t *testing.T, source, address, node, kind, value string, check fu
 		return "", err
 	}
 	defer output.Close()
-	_, err = output.Write(t.Context(), must(o.Raw(value)), plan.Permit{Deadline: time.Now().Add(patience), Check: check})
+	_, err = output.Write(t.Context(), must(o.Raw(value)), plan.Permit{Deadline: time.Now().Add(timeout), Check: check})
 	if err != nil {
 		return "", err
 	}

@@ -139,7 +139,7 @@ func TestOutsideLists(t *testing.T) {
 	w.Core().Fetch = f.Fetch
 	var missing []authorities.MissingList
 	w.ListMissing = func(m authorities.MissingList) { missing = append(missing, m) }
-	x := f.Brings(org, authorities.ClientAuthority{Name: "Factory"})
+	x := f.AddTo(org, authorities.ClientAuthority{Name: "Factory"})
 	a, b := f.Device("d:t:d"), f.Device("d:t:d")
 	f.Down = true
 	if _, err := w.Verifier.Verify(ctx, iamtest.CertLogin(org, "t:d", a)); errs.CodeOf(err) != errs.Unavailable {
@@ -208,7 +208,7 @@ func TestOutsideProvisioning(t *testing.T) {
 	w.NewType(t, org, "u", records.ClassDevice)
 	f := iamtest.NewFactory(t, w)
 	w.Core().Fetch = f.Fetch
-	f.Brings(org, authorities.ClientAuthority{Types: []string{"t"}, Most: 2})
+	f.AddTo(org, authorities.ClientAuthority{Types: []string{"t"}, Most: 2})
 	revoked := f.Device("d:t:bad")
 	f.Revoke(revoked)
 	for _, tt := range []struct {
@@ -254,7 +254,7 @@ func TestAuthoritiesRefused(t *testing.T) {
 	for _, id := range []string{"invited", "almost"} {
 		w.NewPerson(t, id)
 	}
-	x := f.Brings(org, authorities.ClientAuthority{})
+	x := f.AddTo(org, authorities.ClientAuthority{})
 	almost, no := w.Almost(t, rbac.IssuerWrite), false
 	_, created := w.Authorities.CreateAuthority(t.Context(), almost, authorities.ClientAuthority{Org: org, Certificate: f.Cert})
 	_, proved := w.Authorities.ProveAuthority(t.Context(), almost, org, x.ID, f.Cert)
@@ -280,7 +280,7 @@ func TestOutsideCompliance(t *testing.T) {
 	org, _ := w.Simple(t)
 	f := iamtest.NewFactory(t, w)
 	w.Core().Fetch = f.Fetch
-	x := f.Brings(org, authorities.ClientAuthority{})
+	x := f.AddTo(org, authorities.ClientAuthority{})
 	without := func() int64 {
 		t.Helper()
 		all, err := w.Networks.Compliance(ctx, w.Admin, org, networks.Policies{Default: networks.PolicyCertificate})

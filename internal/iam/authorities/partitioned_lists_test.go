@@ -23,7 +23,7 @@ func TestPartitionedLists(t *testing.T) {
 	w := iamtest.NewWorld(t)
 	org, _ := w.Simple(t)
 	f := iamtest.NewFactory(t, w)
-	f.Brings(org, authorities.ClientAuthority{})
+	f.AddTo(org, authorities.ClientAuthority{})
 	w.Core().Fetch = func(_ context.Context, url string, _ int64) ([]byte, error) {
 		url = strings.Replace(url, "swapped", "0", 1)
 		n, now := byte(len(url)), w.Clock.Now()
@@ -52,15 +52,15 @@ func TestStatusNonce(t *testing.T) {
 	w := iamtest.NewWorld(t)
 	org, _ := w.Simple(t)
 	f := iamtest.NewFactory(t, w)
-	f.Brings(org, authorities.ClientAuthority{})
+	f.AddTo(org, authorities.ClientAuthority{})
 	var nonce []byte
 	w.Core().Ask = func(ctx context.Context, url string, question []byte) ([]byte, error) {
 		r, err := ocsp.ParseRequest(question)
 		iamtest.Check(t, err)
 		nonce = r.Nonce
-		return f.Answers(ctx, url, question)
+		return f.RespondOCSP(ctx, url, question)
 	}
-	_, err := w.Verifier.Verify(t.Context(), iamtest.CertLogin(org, "t:d", f.Asked("d:t:d")))
+	_, err := w.Verifier.Verify(t.Context(), iamtest.CertLogin(org, "t:d", f.OCSPDevice("d:t:d")))
 	if err != nil || len(nonce) != 32 {
 		t.Errorf("nonce of %d bytes, %v", len(nonce), err)
 	}

@@ -28,11 +28,11 @@ func TestOutsideResponder(t *testing.T) {
 	ctx := t.Context()
 	org, _ := w.Simple(t)
 	f := iamtest.NewFactory(t, w)
-	w.Core().Ask = f.Answers
+	w.Core().Ask = f.RespondOCSP
 	var missing []authorities.MissingList
 	w.ListMissing = func(m authorities.MissingList) { missing = append(missing, m) }
-	x := f.Brings(org, authorities.ClientAuthority{Name: "Factory"})
-	a, b := f.Asked("d:t:d"), f.Asked("d:t:d")
+	x := f.AddTo(org, authorities.ClientAuthority{Name: "Factory"})
+	a, b := f.OCSPDevice("d:t:d"), f.OCSPDevice("d:t:d")
 	comes := func(c *x509.Certificate) (*auth.Grant, error) {
 		return w.Verifier.Verify(ctx, iamtest.CertLogin(org, "t:d", c))
 	}
@@ -44,8 +44,8 @@ func TestOutsideResponder(t *testing.T) {
 		_, err = comes(b)
 		iamtest.WantCode(t, err, errs.Unavailable)
 	}
-	if f.Questions != 1 || len(missing) != 1 || missing[0].Authority != "Factory" {
-		t.Errorf("asked %d times, told %+v", f.Questions, missing)
+	if f.OCSPRequests != 1 || len(missing) != 1 || missing[0].Authority != "Factory" {
+		t.Errorf("asked %d times, told %+v", f.OCSPRequests, missing)
 	}
 	f.Down = false
 	askAgain(t, w, authorities.ListRetry)
@@ -53,8 +53,8 @@ func TestOutsideResponder(t *testing.T) {
 	iamtest.Check(t, err)
 	gb, err := comes(b)
 	iamtest.Check(t, err)
-	if f.Questions != 3 {
-		t.Errorf("asked %d times, want 3", f.Questions)
+	if f.OCSPRequests != 3 {
+		t.Errorf("asked %d times, want 3", f.OCSPRequests)
 	}
 
 	// Revoked: it is told at the next time, and its connection ends.
@@ -94,7 +94,7 @@ func TestOutsideResponder(t *testing.T) {
 	askAgain(t, w, authorities.ListRetry)
 	iamtest.Check(t, authorities.DropStatuses(ctx, w.Authorities))
 	f.Down = true
-	again := registry.New(registry.Config{DB: w.DB, Ring: w.Ring, Issuer: w.CA, Now: w.Clock.Now, Log: w.Core().Log, Ask: f.Answers})
+	again := registry.New(registry.Config{DB: w.DB, Ring: w.Ring, Issuer: w.CA, Now: w.Clock.Now, Log: w.Core().Log, Ask: f.RespondOCSP})
 	_, err = again.Verifier.Verify(ctx, iamtest.CertLogin(org, "t:d", b))
 	iamtest.Check(t, err)
 	w.Clock.Move(24 * time.Hour)
@@ -105,11 +105,11 @@ func TestOutsideResponder(t *testing.T) {
 	// One that the responder does not know is not let in, and others are.
 	f.Down = false
 	w.Clock.Move(authorities.ListRetry)
-	c := f.Asked("d:t:d")
+	c := f.OCSPDevice("d:t:d")
 	f.Unknown = c.SerialNumber
 	_, err = comes(c)
 	iamtest.WantCode(t, err, errs.Unavailable)
-	_, err = comes(f.Asked("d:t:d"))
+	_, err = comes(f.OCSPDevice("d:t:d"))
 	iamtest.Check(t, err)
 }
 
@@ -118,18 +118,18 @@ func TestOutsideResponderForgets(t *testing.T) {
 	w := iamtest.NewWorld(t)
 	org, _ := w.Simple(t)
 	f := iamtest.NewFactory(t, w)
-	w.Core().Ask = f.Answers
-	x := f.Brings(org, authorities.ClientAuthority{})
+	w.Core().Ask = f.RespondOCSP
+	x := f.AddTo(org, authorities.ClientAuthority{})
 	for range 3 {
-		_, err := w.Verifier.Verify(t.Context(), iamtest.CertLogin(org, "t:d", f.Asked("d:t:d")))
+		_, err := w.Verifier.Verify(t.Context(), iamtest.CertLogin(org, "t:d", f.OCSPDevice("d:t:d")))
 		iamtest.Check(t, err)
 	}
 	askAgain(t, w, authorities.ListsFor)
 	askAgain(t, w, authorities.ListsFor) // nobody has looked at them since
-	if f.Questions != 6 || iamtest.SizeOf(w.Authorities, "statuses", "all") != 0 || iamtest.SizeOf(w.Authorities, "statuses", "count") != 0 {
-		t.Errorf("asked %d times, want 6; %d are left, counted %v", f.Questions, iamtest.SizeOf(w.Authorities, "statuses", "all"), iamtest.SizeOf(w.Authorities, "statuses", "count"))
+	if f.OCSPRequests != 6 || iamtest.SizeOf(w.Authorities, "statuses", "all") != 0 || iamtest.SizeOf(w.Authorities, "statuses", "count") != 0 {
+		t.Errorf("asked %d times, want 6; %d are left, counted %v", f.OCSPRequests, iamtest.SizeOf(w.Authorities, "statuses", "all"), iamtest.SizeOf(w.Authorities, "statuses", "count"))
 	}
-	_, err := w.Verifier.Verify(t.Context(), iamtest.CertLogin(org, "t:d", f.Asked("d:t:d")))
+	_, err := w.Verifier.Verify(t.Context(), iamtest.CertLogin(org, "t:d", f.OCSPDevice("d:t:d")))
 	iamtest.Check(t, err)
 	iamtest.Check(t, w.Authorities.DeleteAuthority(t.Context(), w.Admin, org, x.ID))
 	askAgain(t, w, authorities.ListsFor)

@@ -24,8 +24,8 @@ func TestRevokeOutside(t *testing.T) {
 	w, ctx := iamtest.Plants(t), t.Context()
 	f, foreign := iamtest.NewFactory(t, w), iamtest.NewFactory(t, w)
 	w.NewType(t, "plant1", "t", records.ClassDevice)
-	f.Brings("plant1", authorities.ClientAuthority{Identity: ca.IdentityCommonName, Types: []string{"t"}, Most: 9})
-	foreign.Brings("plant2", authorities.ClientAuthority{Identity: ca.IdentityCommonName, RegisterUsers: true, Most: 9})
+	f.AddTo("plant1", authorities.ClientAuthority{Identity: ca.IdentityCommonName, Types: []string{"t"}, Most: 9})
+	foreign.AddTo("plant2", authorities.ClientAuthority{Identity: ca.IdentityCommonName, RegisterUsers: true, Most: 9})
 	w.NamedUser(t, "plant1", "ann", "password-1")
 	w.NamedUser(t, "plant1", "bob", "password-1")
 	certs := map[string]*x509.Certificate{"foreign": foreign.Named("ann")} // with the serial of a
@@ -98,8 +98,8 @@ func TestRevokeOutside(t *testing.T) {
 func TestRevokeOutsideSparesOthers(t *testing.T) {
 	w, ctx := iamtest.Plants(t), t.Context()
 	fleet, f := iamtest.NewFactory(t, w), iamtest.NewFactory(t, w)
-	fleet.Brings("plant1", authorities.ClientAuthority{Identity: ca.IdentityNone})
-	f.Brings("plant1", authorities.ClientAuthority{Identity: ca.IdentityCommonName, RegisterUsers: true, Most: 1})
+	fleet.AddTo("plant1", authorities.ClientAuthority{Identity: ca.IdentityNone})
+	f.AddTo("plant1", authorities.ClientAuthority{Identity: ca.IdentityCommonName, RegisterUsers: true, Most: 1})
 	w.NamedUser(t, "plant1", "ann", "password-1")
 	ann, bob := iamtest.NameLogin("ann", "password-1"), iamtest.Showing(f.Named("bob"))
 	ann.Certificate = fleet.Named("everybody")

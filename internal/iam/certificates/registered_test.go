@@ -35,7 +35,7 @@ func TestRegistrationStaysInItsOrganisation(t *testing.T) {
 	w.NewType(t, "plant1", "t", records.ClassDevice)
 	w.NewType(t, "plant2", "t", records.ClassDevice)
 	amazon, own := iamtest.NewFactory(t, w), iamtest.NewFactory(t, w)
-	own.Brings("plant2", authorities.ClientAuthority{Identity: ca.IdentityCommonName, Types: []string{"t"}, Most: 9})
+	own.AddTo("plant2", authorities.ClientAuthority{Identity: ca.IdentityCommonName, Types: []string{"t"}, Most: 9})
 	cert, signed := amazon.Named("AWS IoT Certificate"), own.Named("signed")
 	registerThing(t, w, "plant1", "a", cert)
 	registerThing(t, w, "plant1", "b", signed)

@@ -63,7 +63,7 @@ func TestForgottenCertificateStaysRevoked(t *testing.T) {
 func TestSerialAloneRevokesACertificateOfAnOwnCA(t *testing.T) {
 	w := iamtest.Plants(t)
 	f := iamtest.NewFactory(t, w)
-	f.Brings("plant1", authorities.ClientAuthority{Identity: ca.IdentityCommonName, RegisterUsers: true, Most: 9})
+	f.AddTo("plant1", authorities.ClientAuthority{Identity: ca.IdentityCommonName, RegisterUsers: true, Most: 9})
 	used, unseen := f.Named("ann"), f.Named("bob")
 	open := w.SignsIn(t, iamtest.Showing(used), "user:plant1:ann")
 	iamtest.WantCode(t, revokeIn(t, w, "plant1", "", "", ca.Fingerprint(used)), errs.NotFound)

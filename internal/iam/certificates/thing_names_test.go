@@ -22,7 +22,7 @@ func TestThingNames(t *testing.T) {
 		w.NewType(t, "plant1", typ, records.ClassDevice)
 	}
 	f := iamtest.NewFactory(t, w)
-	f.Brings("plant1", authorities.ClientAuthority{Identity: ca.IdentityCommonName, Types: []string{"t"}, Most: 9})
+	f.AddTo("plant1", authorities.ClientAuthority{Identity: ca.IdentityCommonName, Types: []string{"t"}, Most: 9})
 	longest := strings.Repeat("n:", 64)
 	for _, name := range []string{macName, longest, "7"} {
 		for _, said := range []string{name, name, "t:" + name} {

@@ -28,9 +28,9 @@ type Factory struct {
 	Key    *ecdsa.PrivateKey
 	Serial int64
 
-	mu        sync.Mutex // guards what follows where its responder is asked
-	Questions int
-	Unknown   *big.Int
+	mu           sync.Mutex // guards the following fields during RespondOCSP
+	OCSPRequests int
+	Unknown      *big.Int
 
 	Revoked []x509.RevocationListEntry
 	number  int64
@@ -102,8 +102,8 @@ func (f *Factory) Fetch(_ context.Context, url string, _ int64) ([]byte, error) 
 		RevokedCertificateEntries: f.Revoked}, f.Cert, f.Key)
 }
 
-// Brings adds the factory's authority to an organisation, and proves possession of its key.
-func (f *Factory) Brings(org auth.OrgID, x authorities.ClientAuthority) authorities.ClientAuthority {
+// AddTo adds the factory's authority to an organisation, and proves possession of its key.
+func (f *Factory) AddTo(org auth.OrgID, x authorities.ClientAuthority) authorities.ClientAuthority {
 	f.T.Helper()
 	x.Org, x.Certificate, x.Active = org, f.Cert, true
 	x, err := f.W.Authorities.CreateAuthority(f.T.Context(), f.W.Admin, x)
@@ -118,19 +118,19 @@ func (f *Factory) Named(name string) *x509.Certificate {
 	return f.Sign(&x509.Certificate{Subject: pkix.Name{CommonName: name}})
 }
 
-// FactoryResponder is the URL of a Factory's OCSP responder.
+// factoryResponder is the URL of a Factory's OCSP responder.
 const factoryResponder = "http://factory.example/ocsp"
 
-// Asked returns a certificate that names the OCSP responder and no list.
-func (f *Factory) Asked(name string) *x509.Certificate {
+// OCSPDevice returns a certificate that names the OCSP responder and no list.
+func (f *Factory) OCSPDevice(name string) *x509.Certificate {
 	return f.Sign(&x509.Certificate{Subject: pkix.Name{CommonName: name}, OCSPServer: []string{factoryResponder}})
 }
 
-// Answers serves OCSP requests as registry.Config.Ask, with an implementation other than ours.
-func (f *Factory) Answers(_ context.Context, url string, question []byte) ([]byte, error) {
+// RespondOCSP serves OCSP requests as registry.Config.Ask, with an implementation other than ours.
+func (f *Factory) RespondOCSP(_ context.Context, url string, question []byte) ([]byte, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.Questions++
+	f.OCSPRequests++
 	if f.Down {
 		return nil, errs.E(errs.Unavailable, "there is no answer")
 	}

@@ -194,10 +194,10 @@ func TestNewLeaderFollowsOutsideCertificates(t *testing.T) {
 	w, ctx := iamtest.NewWorld(t), t.Context()
 	org, _ := w.Simple(t)
 	f := iamtest.NewFactory(t, w)
-	w.Core().Fetch, w.Core().Ask = f.Fetch, f.Answers
-	f.Brings(org, authorities.ClientAuthority{Unchecked: true})
-	next := registry.New(registry.Config{DB: w.DB, Ring: w.Ring, Issuer: w.CA, Now: w.Clock.Now, Log: w.Core().Log, Fetch: f.Fetch, Ask: f.Answers})
-	for _, cert := range []*x509.Certificate{f.Device("d:t:d"), f.Asked("d:t:d")} {
+	w.Core().Fetch, w.Core().Ask = f.Fetch, f.RespondOCSP
+	f.AddTo(org, authorities.ClientAuthority{Unchecked: true})
+	next := registry.New(registry.Config{DB: w.DB, Ring: w.Ring, Issuer: w.CA, Now: w.Clock.Now, Log: w.Core().Log, Fetch: f.Fetch, Ask: f.RespondOCSP})
+	for _, cert := range []*x509.Certificate{f.Device("d:t:d"), f.OCSPDevice("d:t:d")} {
 		grant, err := w.Verifier.Verify(ctx, iamtest.CertLogin(org, "t:d", cert))
 		iamtest.Check(t, err)
 		_, err = next.Verifier.Renew(ctx, grant.Ref())

@@ -32,7 +32,7 @@ func newHolder(t *testing.T, w *iamtest.World, kind string) holder {
 	case "issued":
 		h.cert = w.Enrolled(t, h.org)
 	case "own CA":
-		h.authority = h.factory.Brings(h.org, authorities.ClientAuthority{}).ID
+		h.authority = h.factory.AddTo(h.org, authorities.ClientAuthority{}).ID
 	case "registered":
 		all := []certificates.Registration{{Device: records.DeviceName{Type: "t", ID: "d"}, Fingerprint: ca.Fingerprint(h.cert)}}
 		iamtest.Check(t, iamtest.Second(w.Certificates.Register(t.Context(), w.Admin, h.org, all)))
@@ -161,8 +161,8 @@ func TestPublishedStatusNeedsTheLeader(t *testing.T) {
 	f := follow(t, w, "leader")
 	org, _ := w.Simple(t)
 	factory := iamtest.NewFactory(t, w)
-	factory.Brings(org, authorities.ClientAuthority{Unchecked: true})
-	for _, cert := range []*x509.Certificate{factory.Device("d:t:d"), factory.Asked("d:t:d")} {
+	factory.AddTo(org, authorities.ClientAuthority{Unchecked: true})
+	for _, cert := range []*x509.Certificate{factory.Device("d:t:d"), factory.OCSPDevice("d:t:d")} {
 		login := iamtest.CertLogin(org, "t:d", cert)
 		iamtest.Check(t, iamtest.Second(w.Verifier.Verify(t.Context(), login)))
 		f.expect(t, false, 1, login)

@@ -141,7 +141,7 @@ func intermediate(f *iamtest.Factory) *iamtest.Factory {
 func TestCertificateNamesItsHolder(t *testing.T) {
 	w, ctx := iamtest.Plants(t), t.Context()
 	f := iamtest.NewFactory(t, w)
-	x := f.Brings("plant2", authorities.ClientAuthority{})
+	x := f.AddTo("plant2", authorities.ClientAuthority{})
 	uri, err := url.Parse("spiffe://plant/7")
 	iamtest.Check(t, err)
 	cert := f.Sign(&x509.Certificate{Subject: pkix.Name{CommonName: "plant1/ann", Organization: []string{"Müller, Inc"}},
@@ -180,7 +180,7 @@ func TestCertificateNamesItsHolder(t *testing.T) {
 func TestCertificateRegistersAndIsRevoked(t *testing.T) {
 	w, ctx := iamtest.Plants(t), t.Context()
 	f := iamtest.NewFactory(t, w)
-	x := f.Brings("plant1", authorities.ClientAuthority{Identity: ca.IdentityCommonName, RegisterUsers: true, Most: 2})
+	x := f.AddTo("plant1", authorities.ClientAuthority{Identity: ca.IdentityCommonName, RegisterUsers: true, Most: 2})
 	line := intermediate(f)
 	direct, indirect := f.Named("m1"), line.Named("m2")
 	w.SignsIn(t, iamtest.Showing(indirect), "")
@@ -204,7 +204,7 @@ func TestCertificateRegistersAndIsRevoked(t *testing.T) {
 
 	// The nearest authority decides, and it names devices in an iot-2 organisation too.
 	org, _ := w.Simple(t)
-	line.Brings(org, authorities.ClientAuthority{Identity: ca.IdentityCommonName, Types: []string{"t"}, Most: 1})
+	line.AddTo(org, authorities.ClientAuthority{Identity: ca.IdentityCommonName, Types: []string{"t"}, Most: 1})
 	w.SignsIn(t, iamtest.Showing(line.Named("d"), line.Cert), "device:"+string(org)+":t:d")
 	w.SignsIn(t, iamtest.Showing(line.Named("new"), line.Cert), "device:"+string(org)+":t:new")
 	w.SignsIn(t, iamtest.CertLogin(org, "t:d", line.Named("new")), "")
@@ -213,7 +213,7 @@ func TestCertificateRegistersAndIsRevoked(t *testing.T) {
 func TestCertificateBesidePassword(t *testing.T) {
 	w, ctx := iamtest.Plants(t), t.Context()
 	f, watson := iamtest.NewFactory(t, w), iamtest.NewFactory(t, w)
-	f.Brings("plant1", authorities.ClientAuthority{Identity: ca.IdentityNone})
+	f.AddTo("plant1", authorities.ClientAuthority{Identity: ca.IdentityNone})
 	w.NamedUser(t, "plant1", "ann", "password-1")
 	w.NamedUser(t, "plant2", "ann", "password-2")
 	without := w.SignsIn(t, iamtest.NameLogin("ann", "password-1"), "user:plant1:ann")
@@ -231,7 +231,7 @@ func TestCertificateBesidePassword(t *testing.T) {
 	w.SignsIn(t, alone, "")
 
 	// An authority with the default identity accepts neither intermediates nor plain names.
-	watson.Brings("plant1", authorities.ClientAuthority{})
+	watson.AddTo("plant1", authorities.ClientAuthority{})
 	w.NewType(t, "plant1", "t", records.ClassDevice)
 	w.NewDevice(t, records.Device{Org: "plant1", Type: "t", ID: "d"})
 	line := intermediate(watson)

@@ -44,8 +44,8 @@ func (db table) holds(want ...string) {
 }
 
 func trigger(body string) string {
-	return `; CREATE FUNCTION look() RETURNS trigger LANGUAGE plpgsql AS $$ DECLARE x int; BEGIN ` + body + `; RETURN NEW; END $$;
-		CREATE TRIGGER look BEFORE INSERT ON messages FOR EACH ROW EXECUTE FUNCTION look()`
+	return `; CREATE FUNCTION on_insert() RETURNS trigger LANGUAGE plpgsql AS $$ DECLARE x int; BEGIN ` + body + `; RETURN NEW; END $$;
+		CREATE TRIGGER on_insert BEFORE INSERT ON messages FOR EACH ROW EXECUTE FUNCTION on_insert()`
 }
 
 func TestIntoPostgres(t *testing.T) {

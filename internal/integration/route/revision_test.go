@@ -134,7 +134,7 @@ func editMeetsAWriteWithQoS0(db table) {
 	db.send(engine.Message{Org: ours}, meter1, "1")
 	db.await("out", in(delivery.Retrying))
 	db.update("out", Change{Where: new("false")})
-	db.exec(`DROP TRIGGER look ON messages`)
+	db.exec(`DROP TRIGGER on_insert ON messages`)
 	db.await("out", func(s delivery.Status) bool { return s.Delivered+s.Filtered > 0 })
 	db.holds("1")
 }

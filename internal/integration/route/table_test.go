@@ -396,7 +396,7 @@ func positionGoneAfterALostAnswer(db table) {
 	db.publish(meter1, "10")
 	db.await("out", in(delivery.Retrying))
 	id := db.cfg.Runner.Head(db.t.Context(), db.keyOfRoute(), 1)[0]
-	db.exec(`DROP TRIGGER look ON messages; DROP TABLE keepmq_routes;
+	db.exec(`DROP TRIGGER on_insert ON messages; DROP TABLE keepmq_routes;
 		INSERT INTO messages (time, id, topic, payload, qos, retain) VALUES (now(), '` + id + `', 't', '10', 1, false)`)
 	db.retry("out")
 	db.asks("position", "accept out", "accept out --resend")

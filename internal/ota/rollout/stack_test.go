@@ -10,8 +10,8 @@ import (
 
 var atOnce = Plan{Phases: "100%", Soak: "0s"}
 
-// look makes a rollout the one in question.
-func (w *world) look(id string) *world {
+// selectRollout chooses the rollout to which the following steps apply.
+func (w *world) selectRollout(id string) *world {
 	w.id = id
 	return w
 }
@@ -32,14 +32,14 @@ var stacks = map[string]func(*world){
 		second := w.id
 		w.installs(4, "1", "2", "")
 		w.after(0, "done 1 [current:4 healthy:1]")
-		w.look(first).order(Control{Do: "back"})
+		w.selectRollout(first).order(Control{Do: "back"})
 		w.after(0, "rolling_back 1 [to_revert:4]")
 		for i := range 4 {
 			w.installs(i, "2", "1", "")
 			w.polls(i, "1", "")
 		}
 		w.after(0, "rolled_back 1 [reverted:4]")
-		w.look(second).after(0, "done 1 [healthy:1 skipped:4]")
+		w.selectRollout(second).after(0, "done 1 [healthy:1 skipped:4]")
 		w.shows(0, "rollout "+first+" has taken this version back")
 	},
 	"taking the later one back names the rollout that keeps the others": func(w *world) {
@@ -50,10 +50,10 @@ var stacks = map[string]func(*world){
 		w.polls(0, "2", "")
 		w.shows(0, "rollout "+first+" keeps it on this version")
 		second := w.id
-		w.look(first).order(Control{Do: "back"})
+		w.selectRollout(first).order(Control{Do: "back"})
 		w.installs(0, "2", "1", "")
 		w.after(0, "rolling_back 1 [reverted:1 to_revert:3]")
-		w.look(second).after(0, "rolling_back 1 [reverted:1 to_revert:3]")
+		w.selectRollout(second).after(0, "rolling_back 1 [reverted:1 to_revert:3]")
 	},
 	"a rollout that goes on where a cancelled one stopped takes all back": func(w *world) {
 		w.start("2", atOnce)
@@ -74,7 +74,7 @@ var stacks = map[string]func(*world){
 		for i := range 4 {
 			w.polls(i, "1", "")
 		}
-		w.look(first).after(0, "cancelled 1 [skipped:4]")
+		w.selectRollout(first).after(0, "cancelled 1 [skipped:4]")
 	},
 	"a rollout that was started by mistake gives its devices back": func(w *world) {
 		w.start("2", atOnce)
@@ -83,10 +83,10 @@ var stacks = map[string]func(*world){
 		w.after(0, "running 1 [healthy:1 waiting:3]")
 		w.start("3", atOnce)
 		mistake := w.id
-		w.look(first).after(0, "cancelled 1 [healthy:1 superseded:3] later rollouts have taken")
-		w.look(mistake).order(Control{Do: "cancel"})
+		w.selectRollout(first).after(0, "cancelled 1 [healthy:1 superseded:3] later rollouts have taken")
+		w.selectRollout(mistake).order(Control{Do: "cancel"})
 		w.after(0, "rollout "+first+" of fw@2 is in charge")
-		w.look(first).after(0, "running 1 [healthy:1 waiting:3]")
+		w.selectRollout(first).after(0, "running 1 [healthy:1 waiting:3]")
 		w.polls(1, "1", "2")
 		w.polls(0, "1", "2")
 	},
@@ -100,10 +100,10 @@ var stacks = map[string]func(*world){
 		paused := w.id
 		w.start("1", atOnce)
 		w.order(Control{Do: "cancel"})
-		w.look(paused).after(0, "paused")
+		w.selectRollout(paused).after(0, "paused")
 		w.polls(1, "1", "")
 		w.order(Control{Do: "cancel"})
-		w.look(halted).after(0, "halted 1 [failed:1 waiting:3] device 0: no")
+		w.selectRollout(halted).after(0, "halted 1 [failed:1 waiting:3] device 0: no")
 		w.polls(1, "1", "")
 	},
 	"a cancelled rollout leaves its devices as they are, also after a downgrade": func(w *world) {
@@ -113,7 +113,7 @@ var stacks = map[string]func(*world){
 		w.installs(0, "2", "1", "")
 		w.order(Control{Do: "cancel"})
 		w.polls(0, "1", "")
-		w.look(first).after(0, "done 1 [healthy:3 skipped:1]")
+		w.selectRollout(first).after(0, "done 1 [healthy:3 skipped:1]")
 		w.shows(0, "runs 1 from the cancelled rollout")
 		w.polls(0, "factory", "2")
 	},
@@ -127,7 +127,7 @@ var stacks = map[string]func(*world){
 		w.order(Control{Do: "back"})
 		w.installs(0, "3", "1", "")
 		w.after(0, "rolled_back")
-		w.look(bad).after(0, "rolling_back 1 [reverted:1 superseded:1 to_revert:2]")
+		w.selectRollout(bad).after(0, "rolling_back 1 [reverted:1 superseded:1 to_revert:2]")
 		w.installs(2, "2", "1", "")
 		w.installs(3, "2", "1", "")
 		w.after(0, "rolled_back")
@@ -138,9 +138,9 @@ var stacks = map[string]func(*world){
 		w.start("3", atOnce)
 		second := w.id
 		w.installs(0, "2", "3", "")
-		w.look(first).after(0, "done 1 [healthy:3 superseded:1]")
+		w.selectRollout(first).after(0, "done 1 [healthy:3 superseded:1]")
 		w.order(Control{Do: "back"})
-		w.look(second).order(Control{Do: "back"})
+		w.selectRollout(second).order(Control{Do: "back"})
 		w.polls(0, "3", "1")
 	},
 	"two rollouts are taken back one after the other": func(w *world) {
@@ -151,7 +151,7 @@ var stacks = map[string]func(*world){
 		w.order(Control{Do: "back"})
 		w.installs(0, "3", "2", "")
 		w.after(0, "rolled_back")
-		w.look(first).order(Control{Do: "back"})
+		w.selectRollout(first).order(Control{Do: "back"})
 		w.installs(0, "2", "1", "")
 		w.polls(0, "1", "")
 	},

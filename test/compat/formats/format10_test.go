@@ -31,7 +31,7 @@ func hasOldRoute(d *fixture.Installation) {
 	text, err := os.ReadFile(filepath.Join(d.Home, "secrets.json"))
 	d.Must(err)
 	d.Must(json.Unmarshal(text, &old))
-	d.Org, d.Welcome = old.Welcome.Org, old.Welcome
+	d.Org, d.Initial = old.Welcome.Org, old.Welcome
 	d.Start()
 	defer d.Server.Kill()
 

@@ -149,13 +149,13 @@ func (a *account) checkWrites() {
 	s := a.site
 	limited, _ := a.rights.Reach(rbac.AlertWrite)
 	for id, allowed := range map[string]bool{s.alarm: s.covers(a.rights, rbac.AlertWrite), s.otherAlarm: !limited} {
-		answer := a.look(http.MethodPost, s.path("/alarms/"+id+"/acknowledge"), object{})
+		answer := a.probe(http.MethodPost, s.path("/alarms/"+id+"/acknowledge"), object{})
 		if allowed != (answer.status == http.StatusOK) {
 			s.t.Errorf("%s acknowledges alarm %s: %d %s", a.name, id, answer.status, answer.body)
 		}
 	}
 	for _, id := range s.alerts {
-		a.look(http.MethodPatch, s.path("/alerts/"+id), object{"state": "open"})
+		a.probe(http.MethodPatch, s.path("/alerts/"+id), object{"state": "open"})
 	}
 }
 
@@ -166,7 +166,7 @@ func (a *account) sweep(addresses []string) {
 	statuses := map[string]int{}
 	offeredBy := map[string]string{}
 	for _, address := range addresses {
-		answer := a.look(http.MethodGet, address, nil)
+		answer := a.probe(http.MethodGet, address, nil)
 		statuses[address] = answer.status
 		if answer.status >= http.StatusInternalServerError || answer.status == http.StatusTooManyRequests {
 			a.site.t.Errorf("%s: %s answers %d %.300s", a.name, address, answer.status, answer.body)

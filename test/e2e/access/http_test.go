@@ -110,8 +110,8 @@ func (a *account) submit(path string, form url.Values) answer {
 	return a.site.send(a.newRequest(http.MethodPost, path, rawBody{"application/x-www-form-urlencoded", form.Encode()}))
 }
 
-// look makes a request that may be refused, and notes the answer as seen.
-func (a *account) look(method, address string, in any) answer {
+// probe makes a request that may be refused, and records the answer as seen by the account.
+func (a *account) probe(method, address string, in any) answer {
 	x := a.site.send(a.newRequest(method, address, in))
 	place := method + " " + address
 	if isPage(address) {

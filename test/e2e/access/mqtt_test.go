@@ -68,7 +68,7 @@ func (c *mqttClient) ask(p mqtt.Packet) mqtt.Packet {
 	select {
 	case answer := <-c.answers:
 		return answer
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		c.site.t.Fatalf("no answer to %+v", p)
 		return nil
 	}

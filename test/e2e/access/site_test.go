@@ -19,8 +19,8 @@ import (
 	"github.com/keepmq/keepmq/test/framework/server"
 )
 
-// patience bounds the wait for anything that is bound to happen.
-const patience = time.Minute
+// timeout bounds the wait for anything that must happen.
+const timeout = time.Minute
 
 // An object is a JSON object in a request.
 type object = map[string]any
@@ -150,9 +150,9 @@ func (s *site) await(what string, done func() bool) {
 	s.t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(patience); !done(); <-tick.C {
+	for end := time.Now().Add(timeout); !done(); <-tick.C {
 		if time.Now().After(end) {
-			s.t.Fatalf("%s: not within %v", what, patience)
+			s.t.Fatalf("%s: not within %v", what, timeout)
 		}
 	}
 }

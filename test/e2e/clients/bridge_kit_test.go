@@ -18,6 +18,9 @@ import (
 	"github.com/keepmq/keepmq/test/framework/server"
 )
 
+// timeout bounds the wait for anything that must happen.
+const timeout = patience
+
 // A bridgeKind says who makes a bridge between KeepMQ and Mosquitto, and how.
 type bridgeKind struct {
 	ours    bool // KeepMQ makes it
@@ -250,7 +253,7 @@ func (e *bridgeEnd) received(topic string) []string {
 // retained returns the payloads that a new subscriber gets. A live message follows the last one.
 func (e *bridgeEnd) retained() map[string]string {
 	e.t.Helper()
-	ctx, cancel := context.WithTimeout(e.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(e.t.Context(), timeout)
 	defer cancel()
 	c, end := e.dial(), "local/"+rand.Text()
 	defer c.Abort()

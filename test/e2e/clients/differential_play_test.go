@@ -183,7 +183,7 @@ func (p *play) await(lacks func() []string) {
 		select {
 		case <-p.progress:
 			time.Sleep(50 * time.Millisecond) // looking after each message would take longer than their delivery
-		case <-time.After(patience):
+		case <-time.After(timeout):
 			p.t.Fatalf("%s:\n%s", p.target.name, strings.Join(lacking, "\n"))
 		}
 	}
@@ -194,7 +194,7 @@ func (p *play) await(lacks func() []string) {
 func (p *play) awaitEnd() {
 	p.t.Helper()
 	c := p.connect(subscriber{name: endMarker, version: mqtt.V311}, p.target.account(endMarker))
-	deadline := time.Now().Add(4 * patience) // the markers themselves count as progress
+	deadline := time.Now().Add(4 * timeout) // the markers themselves count as progress
 	p.await(func() []string {
 		p.must(c.send(&mqtt.Publish{Topic: []byte(endMarker), QoS: 1, PacketID: 1}))
 		p.must(c.expect(mqtt.PUBACK))
@@ -230,7 +230,7 @@ type playConn struct {
 
 func (p *play) connect(s subscriber, a account) *playConn {
 	p.t.Helper()
-	nc, err := tls.DialWithDialer(&net.Dialer{Timeout: patience}, "tcp", p.target.address, p.target.tls)
+	nc, err := tls.DialWithDialer(&net.Dialer{Timeout: timeout}, "tcp", p.target.address, p.target.tls)
 	p.must(err)
 	c := &playConn{nc: nc, r: mqtt.NewReader(nc, mqtt.MaxPacketSize), version: s.version}
 	p.conns = append(p.conns, c)
@@ -259,7 +259,7 @@ func (c *playConn) send(packet mqtt.Packet) error {
 
 // expect reads one packet, which must be of that type.
 func (c *playConn) expect(want mqtt.Type) error {
-	late := time.AfterFunc(patience, c.cut)
+	late := time.AfterFunc(timeout, c.cut)
 	defer late.Stop()
 	packet, err := c.r.Packet(c.version)
 	if err != nil {

@@ -90,7 +90,7 @@ func TestCommandsOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	data := fixture.RAMDisk(t, 400)
 	d := fixture.New(t, data)
-	d.Org, d.Welcome = d.Server.Org, d.Server.Welcome
+	d.Org, d.Initial = d.Server.Org, d.Server.Welcome
 	commands := "/orgs/" + d.Org + "/commands"
 	free := fixture.Fill(t, filepath.Dir(data)+"/.", 0)
 	var queued []string
@@ -113,7 +113,7 @@ func TestCommandsOnAFullDisk(t *testing.T) {
 func TestBroadcastOutlastsACrash(t *testing.T) {
 	t.Parallel()
 	d := fixture.New(t, t.TempDir()+"/data")
-	d.Org, d.Welcome = d.Server.Org, d.Server.Welcome
+	d.Org, d.Initial = d.Server.Org, d.Server.Welcome
 	d.Typed("command send --type sensor late --background --expires 1s --wait", "have confirmed it")
 	d.Typed("command send --type sensor reboot --background", "State: +queueing")
 	d.Server.Kill()
@@ -127,7 +127,7 @@ func TestGroupsAndBroadcastsOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	data := fixture.RAMDisk(t, 400)
 	d := fixture.New(t, data)
-	d.Org, d.Welcome = d.Server.Org, d.Server.Welcome
+	d.Org, d.Initial = d.Server.Org, d.Server.Welcome
 	var groups, commands []string
 	createBoth := func(name string) {
 		if d.API.Do(http.MethodPost, "/orgs/"+d.Org+"/groups", keepmq.NewGroup{ID: name, Where: `type = "sensor"`}, nil) == nil {

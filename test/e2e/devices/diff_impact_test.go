@@ -65,7 +65,7 @@ func TestDiffShowsImpactOnDevices(t *testing.T) {
 	var app keepmq.AppWithToken
 	d.API.Call(http.MethodPost, org+"/apps", keepmq.NewApp{Role: "watcher"}, &app)
 	subscribed(d, fixture.Account{Client: "a:" + d.Org + ":watch", User: app.Key, Password: app.Token}, "iot-2/type/+/id/+/evt/+/fmt/+")
-	sensor := fixture.Account{Client: "d:" + d.Org + ":sensor:sensor-1", User: "use-token-auth", Password: d.Welcome.Device.Token}
+	sensor := fixture.Account{Client: "d:" + d.Org + ":sensor:sensor-1", User: "use-token-auth", Password: d.Initial.Device.Token}
 	subscribed(d, sensor, "iot-2/cmd/a/fmt/json")
 	awaitOnline(d)
 

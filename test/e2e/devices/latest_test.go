@@ -18,7 +18,7 @@ func TestStopStoresWhatWaits(t *testing.T) {
 	d.API.Call(http.MethodPost, "/orgs/"+d.Org+"/apps", keepmq.NewApp{Role: "owner"}, &owner)
 	d.Watson(owner.Key, owner.Token, http.MethodPut, "/config/lec", `{"enabled": true}`)
 	login := "Basic " + base64.StdEncoding.EncodeToString([]byte(owner.Key+":"+owner.Token))
-	device := "/api/v0002/device/types/" + d.Welcome.Device.Type + "/devices/" + d.Welcome.Device.ID
+	device := "/api/v0002/device/types/" + d.Initial.Device.Type + "/devices/" + d.Initial.Device.ID
 	isLatest := func(payload string) bool {
 		answer := d.Answer(http.MethodGet, device+"/events/status", "", "Authorization", login)
 		return strings.Contains(answer, base64.StdEncoding.EncodeToString([]byte(payload)))
@@ -34,5 +34,5 @@ func TestStopStoresWhatWaits(t *testing.T) {
 	if !isLatest(last) {
 		t.Error("the last event is lost")
 	}
-	d.Get("200 .*Disconnected by the", "/api/v0002/logs/connection?typeId="+d.Welcome.Device.Type+"&deviceId="+d.Welcome.Device.ID, "Authorization", login)
+	d.Get("200 .*Disconnected by the", "/api/v0002/logs/connection?typeId="+d.Initial.Device.Type+"&deviceId="+d.Initial.Device.ID, "Authorization", login)
 }

@@ -14,7 +14,7 @@ import (
 
 // awaitingState connects sensor-1 with a clean session.
 func awaitingState(d *fixture.Installation) *fixture.Wire {
-	device := d.Welcome.Device
+	device := d.Initial.Device
 	c, _ := d.Raw(fixture.Account{Client: "d:" + d.Org + ":" + device.Type + ":" + device.ID, User: "use-token-auth", Password: device.Token}, mqtt.V5, true, 0)
 	d.T.Cleanup(c.Close)
 	c.Write(&mqtt.Subscribe{PacketID: 1, Subscriptions: []mqtt.Subscription{{Filter: "iot-2/state/delta"}}})
@@ -128,7 +128,7 @@ func TestStateOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	data := fixture.RAMDisk(t, 400)
 	d := fixture.New(t, data)
-	d.Org, d.Welcome = d.Server.Org, d.Server.Welcome
+	d.Org, d.Initial = d.Server.Org, d.Server.Welcome
 	device := awaitingState(d)
 	free := fixture.Fill(t, filepath.Dir(data)+"/.", 0)
 	kept := 0

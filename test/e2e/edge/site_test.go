@@ -29,7 +29,7 @@ import (
 	"github.com/keepmq/keepmq/test/framework/server"
 )
 
-const patience = 2 * time.Minute
+const timeout = 2 * time.Minute
 
 var agentFlag = flag.String("edge.agent", "", "command that runs keepmq-edge (default: build it)")
 
@@ -101,7 +101,7 @@ func (s *site) write(name, text string) string {
 func (s *site) await(pattern string, get func() string) string {
 	s.Helper()
 	want := regexp.MustCompile(pattern)
-	for deadline, tick := time.Now().Add(patience), time.Tick(100*time.Millisecond); ; <-tick {
+	for deadline, tick := time.Now().Add(timeout), time.Tick(100*time.Millisecond); ; <-tick {
 		got := get()
 		if m := want.FindStringSubmatch(got); m != nil {
 			return m[len(m)-1]
@@ -161,7 +161,7 @@ func (s *site) start(input string, args ...string) *process {
 	f, err := os.CreateTemp(s.home, "output")
 	s.must(err)
 	defer f.Close()
-	ctx, cancel := context.WithTimeout(s.Context(), 5*patience)
+	ctx, cancel := context.WithTimeout(s.Context(), 5*timeout)
 	p := &process{exec.CommandContext(ctx, args[0], args[1:]...), s, f.Name()}
 	p.Dir, p.Stdin, p.Stdout, p.Stderr = s.home, strings.NewReader(input), f, f
 	p.Env = []string{"XDG_CONFIG_HOME=" + s.home, "KEEPMQ_CA=" + s.server.CAFile, "KEEPMQ_ORG=" + s.server.Org}

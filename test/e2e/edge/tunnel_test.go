@@ -48,7 +48,7 @@ func (s *site) through(p *process) net.Conn {
 	c, err := tls.Dial("tcp", p.says(`(\S+) leads to`), &tls.Config{RootCAs: roots})
 	s.must(err)
 	s.Cleanup(func() { c.Close() })
-	s.must(c.SetDeadline(time.Now().Add(patience)))
+	s.must(c.SetDeadline(time.Now().Add(timeout)))
 	fmt.Fprint(c, "ping")
 	_, err = io.ReadFull(c, make([]byte, 4))
 	s.must(err)

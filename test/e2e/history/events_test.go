@@ -14,7 +14,7 @@ import (
 // sendAs publishes one event of sensor-1, and waits until it is acknowledged.
 func sendAs(d *fixture.Installation, event, format, payload string) {
 	d.T.Helper()
-	device := d.Welcome.Device
+	device := d.Initial.Device
 	c, _ := d.Raw(fixture.Account{Client: "d:" + d.Org + ":" + device.Type + ":" + device.ID, User: "use-token-auth", Password: device.Token}, mqtt.V5, true, 0)
 	defer c.Close()
 	c.Write(&mqtt.Publish{PacketID: 8, QoS: 1, Topic: []byte("iot-2/evt/" + event + "/fmt/" + format), Payload: []byte(payload)})

@@ -91,7 +91,7 @@ func TestAlertsSettleGuesses(t *testing.T) {
 func TestMeaningsOnWatsonTopics(t *testing.T) {
 	t.Parallel()
 	d := fixture.NewFleet(t)
-	device := d.Welcome.Device
+	device := d.Initial.Device
 	source, set := device.Type+":"+device.ID, "type channel "+device.Type+" probe "
 	d.Send(`{"probe":302}`)
 	hasReadings(d, source, "probe", 302)

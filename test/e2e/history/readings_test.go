@@ -109,7 +109,7 @@ func TestPromQL(t *testing.T) {
 			}
 		}
 	}
-	ctx, app, end := t.Context(), d.Welcome.Application, at.Add(time.Minute)
+	ctx, app, end := t.Context(), d.Initial.Application, at.Add(time.Minute)
 	api := as(d.Org, app.Key, app.Token)
 	says("scalar: 2")(api.Query(ctx, "1+1", at))
 	says(`{device="sensor-1"} => 20 `)(api.Query(ctx, "sum by (device) (avg_over_time(motor_rpm[5m]))", end))
@@ -140,7 +140,7 @@ func TestAlarmRingsOnce(t *testing.T) {
 	d.Keepmq("celsius above 30 for 1s", "alarm", "create", "Too warm", "--channel", "celsius", "--above", "30", "--for", "1s")
 	var board *fixture.Wire
 	listen := func() {
-		board, _ = d.Raw(fixture.Account{Client: "a:" + d.Org + ":board", User: d.Welcome.Application.Key, Password: d.Welcome.Application.Token}, mqtt.V5, true, 0)
+		board, _ = d.Raw(fixture.Account{Client: "a:" + d.Org + ":board", User: d.Initial.Application.Key, Password: d.Initial.Application.Token}, mqtt.V5, true, 0)
 		t.Cleanup(board.Close)
 		board.Write(&mqtt.Subscribe{PacketID: 1, Subscriptions: []mqtt.Subscription{{Filter: "iot-2/type/+/id/+/alarm"}}})
 		board.Next()

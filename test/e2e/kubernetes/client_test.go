@@ -53,12 +53,12 @@ func signIn(p *pod) *user {
 }
 
 func (u *user) call(p *pod, method, path string, in, out any) error {
-	client := &http.Client{Timeout: patience, Transport: &http.Transport{TLSClientConfig: u.tls, DisableKeepAlives: true}}
+	client := &http.Client{Timeout: timeout, Transport: &http.Transport{TLSClientConfig: u.tls, DisableKeepAlives: true}}
 	return call(client, u.token, method, "https://"+p.address("https")+"/api/v1"+path, in, out)
 }
 
 func result(token paho.Token) error {
-	if !token.WaitTimeout(patience / 4) {
+	if !token.WaitTimeout(timeout / 4) {
 		return errors.New("the server does not answer")
 	}
 	return token.Error()

@@ -36,7 +36,7 @@ func startControlPlane(t *testing.T) *controlPlane {
 		dir:    t.TempDir(),
 		url:    fmt.Sprint("https://127.0.0.1:", port),
 		token:  rand.Text(),
-		client: &http.Client{Timeout: patience, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}},
+		client: &http.Client{Timeout: timeout, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}},
 	}
 	c.kubeconfig = c.file(t, "kubeconfig", fmt.Sprintf(`{apiVersion: v1, kind: Config, current-context: test,
 		clusters: [{name: test, cluster: {server: %q, insecure-skip-tls-verify: true}}],

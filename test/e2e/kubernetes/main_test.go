@@ -21,7 +21,7 @@ import (
 const (
 	chart    = "../../../deploy/helm/keepmq"
 	required = "--set=image.repository=example.com/keepmq,domain=mq.example.com"
-	patience = 2 * time.Minute
+	timeout  = 2 * time.Minute
 )
 
 func TestMain(m *testing.M) { server.Main(m) }
@@ -36,7 +36,7 @@ func must(t *testing.T, err error) {
 // await repeats try until it succeeds.
 func await(t *testing.T, what string, try func() error) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(timeout)
 	for err := try(); err != nil; err = try() {
 		if t.Failed() || time.Now().After(deadline) {
 			t.Fatalf("waiting until %s: %v", what, err)

@@ -17,7 +17,7 @@ import (
 	"github.com/keepmq/keepmq/test/framework/server"
 )
 
-var patience = flag.Duration("patience", time.Minute, "how long to wait for the output that a page shows")
+var outputTimeout = flag.Duration("output-timeout", time.Minute, "how long to wait for the output that a page shows")
 
 func TestMain(m *testing.M) { server.Main(m) }
 
@@ -128,7 +128,7 @@ func (r *reader) run(command string) string {
 
 // eventually reports whether done became true in time.
 func eventually(done func() bool) bool {
-	deadline := time.Now().Add(*patience)
+	deadline := time.Now().Add(*outputTimeout)
 	for pause := 20 * time.Millisecond; !done(); pause = min(2*pause, time.Second) {
 		if time.Now().After(deadline) {
 			return false

@@ -30,7 +30,7 @@ func TestBehindLoadBalancers(t *testing.T) {
 	config := configFile(t, fmt.Sprintf("{https: {mqtt: true}, mqtt: {address: {max_connections: %d}}}", perAddress))
 	s := server.Start(t, filepath.Join(t.TempDir(), "data"), "--config", config, "--proxy-trusted", balancer.Address)
 	api := s.SignIn() // from the trusted address, without a header
-	client := balancer.Client{TLS: s.TLS(), Welcome: s.Welcome, Token: api.Token()}
+	client := balancer.Client{TLS: s.TLS(), Initial: s.Welcome, Token: api.Token()}
 	fronts := map[string]balancer.Ports{
 		"HAProxy v1":          balancer.HAProxy(t, "send-proxy", portsOf(s.Welcome)),
 		"HAProxy v2":          balancer.HAProxy(t, "send-proxy-v2", portsOf(s.Welcome)),
@@ -128,7 +128,7 @@ func TestUntrustedProxyHeader(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := server.Start(t, filepath.Join(t.TempDir(), "data"), args...)
 			warnings := func() int { return strings.Count(s.Log(), "--proxy-trusted "+balancer.Address+";") }
-			client := balancer.Client{To: balancer.Nginx(t, portsOf(s.Welcome)), TLS: s.TLS(), Welcome: s.Welcome}.Elsewhere()
+			client := balancer.Client{To: balancer.Nginx(t, portsOf(s.Welcome)), TLS: s.TLS(), Initial: s.Welcome}.Elsewhere()
 			const attempts = 30
 			for range attempts {
 				if answer, err := client.Request(http.MethodGet, "/healthz", ""); err == nil {
@@ -152,7 +152,7 @@ func TestUntrustedProxyHeader(t *testing.T) {
 
 // useLoadBalancer reaches the broker and the console role through HAProxy.
 func (s *separate) useLoadBalancer() {
-	client := balancer.Client{TLS: s.server.TLS(), Welcome: s.first, Token: s.api.Token()}
+	client := balancer.Client{TLS: s.server.TLS(), Initial: s.first, Token: s.api.Token()}
 	for _, ports := range []balancer.Ports{portsOf(s.first), sharedPortOf(s.first)} {
 		client.To = balancer.HAProxy(s.t, "send-proxy-v2", ports)
 		client.CheckAddresses(s.t)

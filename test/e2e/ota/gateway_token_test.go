@@ -41,7 +41,7 @@ func TestControllerIDs(t *testing.T) {
 	d := fixture.NewFleet(t)
 	d.Typed("type create nucleo-f429zi", "")
 	board := "TargetToken " + newDevice(d, "nucleo-f429zi", "0123456789abcdef0123456789abcdef", "")
-	sensor := "TargetToken " + d.Welcome.Device.Token
+	sensor := "TargetToken " + d.Initial.Device.Token
 	polls(d, "200", zephyrID, board)
 	polls(d, "200", "sensor-1", sensor)
 	polls(d, "200", "sensor-sensor-1", sensor)
@@ -81,7 +81,7 @@ func TestSharedGatewayToken(t *testing.T) {
 		polls(d, want, name, token)
 	}
 	polls(d, "401", "pump:in", "GatewayToken ")
-	polls(d, "401", "sensor:sensor-1", "GatewayToken "+d.Welcome.Device.Token)
+	polls(d, "401", "sensor:sensor-1", "GatewayToken "+d.Initial.Device.Token)
 	polls(d, "403.*plain download token", "pump:in", "GatewayToken "+plain[len("?token="):])
 	d.Get("401", "/hawkbit/plain1/controller/v1/pump:in", "Authorization", token)
 

@@ -16,7 +16,7 @@ func newHawkBitFixture(t *testing.T, name string, image []byte) (*fixture.Instal
 	d := fixture.NewFleet(t)
 	d.API.Push(d.Org, name, "1", []byte("old image"))
 	d.API.Push(d.Org, name, "2", image)
-	return d, fixture.HawkBitDevice{Installation: d, Name: "sensor:sensor-1", Token: d.Welcome.Device.Token}
+	return d, fixture.HawkBitDevice{Installation: d, Name: "sensor:sensor-1", Token: d.Initial.Device.Token}
 }
 
 func TestHawkBitCancelConfirmAndInstalled(t *testing.T) {

@@ -13,10 +13,10 @@ func TestRolloutOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	data := fixture.RAMDisk(t, 400)
 	d := fixture.New(t, data)
-	d.Org, d.Welcome = d.Server.Org, d.Server.Welcome
+	d.Org, d.Initial = d.Server.Org, d.Server.Welcome
 	d.API.Push(d.Org, "firmware", "2", []byte("new image"))
 	d.Typed("rollout start firmware@2 --all --soak 0s --org "+d.Org, "running")
-	device := fixture.HawkBitDevice{Installation: d, Name: "sensor:sensor-1", Token: d.Welcome.Device.Token}
+	device := fixture.HawkBitDevice{Installation: d, Name: "sensor:sensor-1", Token: d.Initial.Device.Token}
 	action := device.Awaits("deploymentBase")
 	device.Calls("200 new image", http.MethodGet, device.Base()+"/softwaremodules/firmware/artifacts/2", "")
 

@@ -33,7 +33,7 @@ func TestRolloutOverHTTPS(t *testing.T) {
 	}
 	var other struct{ Token string }
 	d.API.Call(http.MethodPost, "/orgs/"+d.Org+"/devices", map[string]string{"type": "sensor", "id": "two"}, &other)
-	one, two := as("sensor:sensor-1", d.Welcome.Device.Token), as("sensor:two", other.Token)
+	one, two := as("sensor:sensor-1", d.Initial.Device.Token), as("sensor:two", other.Token)
 	d.API.Push(d.Org, "firmware", "2.3.0", []byte("old image"))
 	d.API.Push(d.Org, "firmware", "2.4.0", []byte("new image"))
 	d.Typed("group create greenhouses", "")
@@ -114,7 +114,7 @@ func TestEdgeUpdatesItself(t *testing.T) {
 	for range 3 { // as a service manager would
 		c := agent(d.Org)
 		d.Daemon(c)
-		late := time.AfterFunc(fixture.Patience, func() { _ = c.Process.Kill() })
+		late := time.AfterFunc(fixture.Timeout, func() { _ = c.Process.Kill() })
 		err := c.Wait()
 		if !late.Stop() || c.ProcessState.ExitCode() != 7 {
 			t.Fatalf("the version on trial did not run: %v", err)

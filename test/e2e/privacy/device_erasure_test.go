@@ -54,7 +54,7 @@ func plantDevice(d *fixture.Installation) (owner keepmq.AppWithToken) {
 		POST /commands {"devices": ["sensor:doomed"], "name": "stop", "payload": "{\"why\": \"MarkerCommand\"}"}
 		POST /alarm-rules {"name": "Warm", "channel": "celsius", "above": 8}`)
 	d.Watson(owner.Key, owner.Token, http.MethodPost, "/device/types/sensor/devices/doomed/diag/logs", `{"message": "MarkerLog", "severity": 0}`)
-	d.Welcome.Device.ID, d.Welcome.Device.Token = "doomed", secrets[0]
+	d.Initial.Device.ID, d.Initial.Device.Token = "doomed", secrets[0]
 	d.Send(`{"celsius": 77.1237, "note": "MarkerText"}`)
 	d.Await("the alarm is raised", func() bool { return d.Told("77.1237") })
 	return owner

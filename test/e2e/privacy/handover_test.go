@@ -34,7 +34,7 @@ func TestHandedOverDevice(t *testing.T) {
 
 	plantDevice(d)
 	apply(d, d.Org, `PATCH /groups/former/devices {"add": [{"type": "sensor", "id": "doomed"}]}`)
-	account := fixture.Account{Client: "d:" + d.Org + ":sensor:doomed", User: "use-token-auth", Password: d.Welcome.Device.Token}
+	account := fixture.Account{Client: "d:" + d.Org + ":sensor:doomed", User: "use-token-auth", Password: d.Initial.Device.Token}
 	device, _ := d.Raw(account, mqtt.V5, true, 0)
 	defer device.Close()
 	d.Recorded("doomed", "celsius", 1)

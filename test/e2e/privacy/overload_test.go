@@ -24,7 +24,7 @@ func (k keyHolder) begin(port int, path, lines string) upload {
 	conn, err := tls.Dial("tcp", fmt.Sprint("localhost:", port), k.d.Server.TLS())
 	k.d.Must(err)
 	k.d.T.Cleanup(func() { conn.Close() })
-	k.d.Must(conn.SetDeadline(time.Now().Add(fixture.Patience)))
+	k.d.Must(conn.SetDeadline(time.Now().Add(fixture.Timeout)))
 	_, err = fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: localhost\r\nAuthorization: %s\r\n%s\r\n\r\n", path, k.authorization(), lines)
 	k.d.Must(err)
 	return upload{conn, bufio.NewReader(conn)}

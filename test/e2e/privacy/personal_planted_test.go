@@ -86,7 +86,7 @@ func TestPlantedValuesAreNotInTheDataFolder(t *testing.T) {
 		POST /devices {"type": "sensor", "id": "in-the-clear"}`)
 
 	// Alarms are published too, and so lie in this session's queue.
-	app := d.Welcome.Application
+	app := d.Initial.Application
 	idle, _ := d.Raw(fixture.Account{Client: "a:" + d.Org + ":idle", User: app.Key, Password: app.Token}, mqtt.V5, false, mqtt.SessionNeverExpires)
 	idle.Write(&mqtt.Subscribe{PacketID: 1, Subscriptions: []mqtt.Subscription{{Filter: "iot-2/type/+/id/+/alarm", QoS: 1}}})
 	idle.Next()

@@ -86,7 +86,7 @@ func TestLimitedOwnerChangesNothingOutside(t *testing.T) {
 		`PATCH policies {"default": "certificate"}`, `PUT network {"mode": "off"}`, `PATCH  {"name": "Mine"}`, `POST restart`,
 		`PUT roles/empty {"permissions": ["org:read"]}`, `DELETE roles/spare`, signInApp, `DELETE sign-in-apps/app`, `DELETE sign-in-providers/sso`,
 		`PATCH services/ci {"disabled": true}`, `DELETE services/ci`,
-		`PATCH apps/` + d.Welcome.Application.Key + ` {"disabled": true}`, `DELETE apps/` + newKeyHolder(d, "viewer", "yard").Key,
+		`PATCH apps/` + d.Initial.Application.Key + ` {"disabled": true}`, `DELETE apps/` + newKeyHolder(d, "viewer", "yard").Key,
 		`DELETE invitations/` + owner.gets("^201", fmt.Sprintf(invite, "yard")),
 		`PATCH devices/sensor/sensor-1 {"gateway": "hub:yard"}`,
 		`GET /metrics`, `GET stats`, `GET history`, `GET bridges`, `GET /api/v0002/historianconnectors`,

@@ -197,7 +197,7 @@ func TestSetRetainedRefusals(t *testing.T) {
 func TestLockedKeyIsImportedDisabled(t *testing.T) {
 	t.Parallel()
 	d := fixture.NewFleet(t)
-	d.Typed("lock create principal application:"+d.Welcome.Application.Key+" --reason leaked", "leaked")
+	d.Typed("lock create principal application:"+d.Initial.Application.Key+" --reason leaked", "leaked")
 	path, _ := export(d, d.Org)
 	d.Keepmq("API keys +1", "org", "import", path, "--id", "copy01")
 	if _, files := export(d, "copy01"); !strings.Contains(files["api-keys.jsonl"], `"disabled":true`) {

@@ -156,7 +156,7 @@ func readCommitted(d *fixture.Installation, broker, topic string) (values []stri
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.FetchMaxWait(50*time.Millisecond))
 	d.Must(err)
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(d.T.Context(), fixture.Patience)
+	ctx, cancel := context.WithTimeout(d.T.Context(), fixture.Timeout)
 	defer cancel()
 
 	latest := kmsg.NewListOffsetsRequestTopicPartition()

@@ -20,7 +20,7 @@ type Client struct {
 	From    string
 	To      Ports
 	TLS     *tls.Config
-	Welcome server.Welcome
+	Initial server.Welcome
 	Token   string // for the API
 }
 
@@ -60,13 +60,13 @@ func (c Client) Request(method, path, body string) (string, error) {
 
 // ConnectDevice connects as the first device.
 func (c Client) ConnectDevice() (net.Conn, error) {
-	device := c.Welcome.Device
-	return c.connect("d:"+c.Welcome.Org+":"+device.Type+":"+device.ID, "use-token-auth", device.Token)
+	device := c.Initial.Device
+	return c.connect("d:"+c.Initial.Org+":"+device.Type+":"+device.ID, "use-token-auth", device.Token)
 }
 
 // ConnectApplication connects with the first application's key.
 func (c Client) ConnectApplication(name string) (net.Conn, error) {
-	return c.connect("a:"+c.Welcome.Org+":"+name, c.Welcome.Application.Key, c.Welcome.Application.Token)
+	return c.connect("a:"+c.Initial.Org+":"+name, c.Initial.Application.Key, c.Initial.Application.Token)
 }
 
 func (c Client) connect(id, user, password string) (net.Conn, error) {
@@ -99,7 +99,7 @@ func (c Client) connect(id, user, password string) (net.Conn, error) {
 func (c Client) CheckAddresses(t *testing.T) (refused string) {
 	t.Helper()
 	admin, allowed, denied := c.Elsewhere(), c.Elsewhere(), c.Elsewhere()
-	org := "/api/v1/orgs/" + c.Welcome.Org
+	org := "/api/v1/orgs/" + c.Initial.Org
 	admin.awaitAnswer(t, http.MethodGet, "/readyz", "", "200 ready")
 	admin.awaitAnswer(t, http.MethodPut, org+"/network", fmt.Sprintf(`{"mode": "deny", "ranges": [%q]}`, denied.From), "200 ")
 
@@ -110,9 +110,9 @@ func (c Client) CheckAddresses(t *testing.T) (refused string) {
 	must(t, err)
 	defer nc.Close()
 
-	device := org + "/devices/" + c.Welcome.Device.Type + "/" + c.Welcome.Device.ID
+	device := org + "/devices/" + c.Initial.Device.Type + "/" + c.Initial.Device.ID
 	admin.awaitAnswer(t, http.MethodGet, device+"/connection", "", allowed.From)
-	admin.awaitAnswer(t, http.MethodGet, "/api/v1/audit?org="+c.Welcome.Org, "", admin.From)
+	admin.awaitAnswer(t, http.MethodGet, "/api/v1/audit?org="+c.Initial.Org, "", admin.From)
 	admin.awaitAnswer(t, http.MethodPut, org+"/network", `{"mode": "off"}`, "200 ")
 	return denied.From
 }

@@ -59,7 +59,7 @@ func (s *site) newVictims(on ...*node) *victims {
 }
 
 func (v *victims) request(nc net.Conn) {
-	_ = nc.SetDeadline(time.Now().Add(patience))
+	_ = nc.SetDeadline(time.Now().Add(timeout))
 	fmt.Fprintf(nc, "GET /api/v1/orgs HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer %s\r\n\r\n", v.session)
 }
 
@@ -128,7 +128,7 @@ func (s *site) checkAccess() {
 	s.nodes[1].call("PUT", "/server/default-org", object{"org": "nearby"}, nil)
 	neighbour := s.nodes[0].newUser("nearby")
 	for _, n := range s.nodes {
-		_, err := n.connect(v.accounts[0].as("again"), patience)
+		_, err := n.connect(v.accounts[0].as("again"), timeout)
 		must(s.t, errors.Join(matches("CONNACK 0x8[67]", err),
 			n.do(tenant.Token, "GET", "/orgs/"+s.users[0].org+"/queues", nil, nil),
 			matches(": 40[34] ", n.do(tenant.Token, "GET", "/orgs/"+s.users[1].org+"/queues", nil, nil)),
@@ -160,13 +160,13 @@ func (s *site) checkJWT(org string) {
 		must(s.t, expect(c.subscribe("a/m2", 0) != nil, "a topic beyond the claim is allowed"))
 	}
 	s.nodes[1].call("DELETE", "/orgs/"+org+"/issuers/idp", nil, nil)
-	_, err := s.nodes[2].connect(holder.as("m1"), patience)
+	_, err := s.nodes[2].connect(holder.as("m1"), timeout)
 	must(s.t, matches("CONNACK 0x86", err))
 }
 
 // enrolSensor gives a registered sensor a certificate, and also returns the request for it.
 func (n *node) enrolSensor(id string) (*tls.Config, []byte) {
-	t, device := n.t, "/orgs/"+n.welcome.Org+"/devices/sensor/"+id
+	t, device := n.t, "/orgs/"+n.initial.Org+"/devices/sensor/"+id
 	key, err := ecdsa.GenerateKey(elliptic.P256(), crand.Reader)
 	must(t, err)
 	csr, err := x509.CreateCertificateRequest(crand.Reader, &x509.CertificateRequest{}, key)
@@ -185,19 +185,19 @@ func (n *node) enrolSensor(id string) (*tls.Config, []byte) {
 
 // checkDevice enrols a device, and uses its certificate on both ports.
 func (n *node) checkDevice() {
-	t, org, id := n.t, "/orgs/"+n.welcome.Org, n.name()
+	t, org, id := n.t, "/orgs/"+n.initial.Org, n.name()
 	device := org + "/devices/sensor/" + id
 	n.call("POST", org+"/devices", object{"type": "sensor", "id": id}, nil)
 	config, csr := n.enrolSensor(id)
 
-	direct, err := tls.DialWithDialer(dialer(patience), "tcp", n.mqtt, config)
+	direct, err := tls.DialWithDialer(dialer(timeout), "tcp", n.mqtt, config)
 	must(t, err)
 	defer direct.Close()
 	ws, _, err := websocket.Dial(t.Context(), "wss://"+n.mqtt+"/mqtt", &websocket.DialOptions{HTTPClient: web(config), Subprotocols: []string{"mqtt"}})
 	must(t, err)
 	defer ws.CloseNow()
 	for _, nc := range []net.Conn{direct, websocket.NetConn(t.Context(), ws, websocket.MessageBinary)} {
-		c, err := greet(nc, &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: "d:" + n.welcome.Org + ":sensor:" + id}, patience)
+		c, err := greet(nc, &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: "d:" + n.initial.Org + ":sensor:" + id}, timeout)
 		must(t, err)
 		must(t, c.publish("iot-2/evt/status/fmt/json", "{}", false))
 	}
@@ -206,7 +206,7 @@ func (n *node) checkDevice() {
 	must(t, err)
 	must(t, errors.Join(res.Body.Close(), matches("200", res.Status)))
 
-	for _, path := range []string{device + "/connection", "/audit?org=" + n.welcome.Org + "&action=device.create&target=sensor:" + id} {
+	for _, path := range []string{device + "/connection", "/audit?org=" + n.initial.Org + "&action=device.create&target=sensor:" + id} {
 		await(t, path+" shows the client's address", func() error {
 			var answer any
 			n.call("GET", path, nil, &answer)

@@ -12,12 +12,12 @@ import (
 
 // startAgent creates a sensor through n, and runs an edge agent for it that dials these addresses.
 func (n *node) startAgent(id, https, broker string, flags ...string) {
-	devices := "/orgs/" + n.welcome.Org + "/devices"
+	devices := "/orgs/" + n.initial.Org + "/devices"
 	var enrolment struct{ Token string }
 	n.call(http.MethodPost, devices, object{"type": "sensor", "id": id}, nil)
 	n.call(http.MethodPost, devices+"/sensor/"+id+"/enrolments", object{}, &enrolment)
 	agent := exec.CommandContext(n.t.Context(), n.program, "edge", "--server", "https://"+https, "--broker", broker,
-		"--ca", n.welcome.CAFile, "--dir", n.t.TempDir(), "--token-stdin")
+		"--ca", n.initial.CAFile, "--dir", n.t.TempDir(), "--token-stdin")
 	agent.Args = append(agent.Args, flags...)
 	agent.Stdin = strings.NewReader(enrolment.Token + "\n")
 	must(n.t, agent.Start())

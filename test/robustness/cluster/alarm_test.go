@@ -31,7 +31,7 @@ func TestSilenceAcrossAChangeOfLeader(t *testing.T) {
 	control.kill()
 	var alarms struct{ Items []struct{ Raised time.Time } }
 	var back time.Time
-	for deadline := time.Now().Add(2 * patience); len(alarms.Items) == 0; time.Sleep(100 * time.Millisecond) {
+	for deadline := time.Now().Add(2 * timeout); len(alarms.Items) == 0; time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("no alarm was raised")
 		}

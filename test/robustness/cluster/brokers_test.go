@@ -132,7 +132,7 @@ func (n *node) answers(path string, want int) {
 
 // checkBrokerServes has a device use WebSocket and get a command, and a user read a retained message.
 func (n *node) checkBrokerServes() {
-	t, api, org, id := n.t, n.nodes[0], n.welcome.Org, n.name()
+	t, api, org, id := n.t, n.nodes[0], n.initial.Org, n.name()
 	n.answers("/readyz", http.StatusOK)
 	n.doctorSays("all 3 nodes")
 	var made struct{ Token string }
@@ -142,7 +142,7 @@ func (n *node) checkBrokerServes() {
 	must(t, err)
 	defer func() { _ = ws.CloseNow() }()
 	login := account{Username: "use-token-auth", Password: made.Token}.as("d:" + org + ":sensor:" + id)
-	device, err := greet(websocket.NetConn(t.Context(), ws, websocket.MessageBinary), login, patience)
+	device, err := greet(websocket.NetConn(t.Context(), ws, websocket.MessageBinary), login, timeout)
 	must(t, err)
 	must(t, device.subscribe("iot-2/cmd/+/fmt/+", 0))
 	api.call("POST", "/orgs/"+org+"/commands", object{"devices": []string{"sensor:" + id}, "name": "reboot", "payload": "now"}, nil)
@@ -225,6 +225,6 @@ func (n *node) checkKeyIsRefused() {
 	var mux rpc.Mux
 	rpc.Method[any, struct{}]("front.configure").Handle(&mux, func(context.Context, any) (struct{}, error) { return struct{}{}, nil })
 	link := rpc.Open(nc, &mux)
-	_, err = rpc.Method[string, any]("keys.get").Call(ctx, link, n.welcome.Org)
+	_, err = rpc.Method[string, any]("keys.get").Call(ctx, link, n.initial.Org)
 	must(t, errors.Join(expect(errors.Is(err, rpc.ErrUnknownMethod), "asking for the key of messages: %v", err), link.Close()))
 }

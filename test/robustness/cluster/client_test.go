@@ -24,8 +24,8 @@ func dialer(timeout time.Duration) *net.Dialer {
 
 func web(config *tls.Config) *http.Client {
 	return &http.Client{
-		Timeout:   patience,
-		Transport: &http.Transport{TLSClientConfig: config, DialContext: dialer(patience).DialContext, DisableKeepAlives: true},
+		Timeout:   timeout,
+		Transport: &http.Transport{TLSClientConfig: config, DialContext: dialer(timeout).DialContext, DisableKeepAlives: true},
 	}
 }
 
@@ -73,7 +73,7 @@ func (n *node) connect(p *mqtt.Connect, timeout time.Duration) (*conn, error) {
 // client is connect for a client that must get in.
 func (n *node) client(p *mqtt.Connect) *conn {
 	n.t.Helper()
-	c, err := n.connect(p, patience)
+	c, err := n.connect(p, timeout)
 	must(n.t, err)
 	n.t.Cleanup(func() { c.Close() })
 	return c

@@ -27,7 +27,7 @@ func TestCommandsOutlastTheirLeader(t *testing.T) {
 
 	var received []string
 	await(t, "the device has replied to both", func() error {
-		device, err := others[0].connect(user.as("device"), patience)
+		device, err := others[0].connect(user.as("device"), timeout)
 		if err != nil {
 			return err
 		}

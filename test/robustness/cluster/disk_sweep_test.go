@@ -39,7 +39,7 @@ var replicaFiles = []replicaFile{
 
 // tryBulk is bulk during a fault.
 func (n *node) tryBulk() {
-	c, err := n.connect(n.users[0].as("bulk"), patience)
+	c, err := n.connect(n.users[0].as("bulk"), timeout)
 	if err != nil {
 		return
 	}
@@ -128,7 +128,7 @@ func (s *site) checkAlarm(org string) {
 		return n.do(n.token, "POST", "/orgs/"+org+"/alarm-rules", object{"name": rule, "channel": "value", "above": above}, nil)
 	})
 	await(s.t, "the reading is taken", func() error {
-		c, err := n.connect(s.users[0].as("freezer"), patience)
+		c, err := n.connect(s.users[0].as("freezer"), timeout)
 		if err != nil {
 			return err
 		}
@@ -144,7 +144,7 @@ func (n *node) awaitAlert(rule, subject, state string) {
 	type alert struct{ Rule, Subject, State string }
 	check := func() error {
 		var list struct{ Items []alert }
-		if err := n.do(n.token, "GET", "/orgs/"+n.welcome.Org+"/alerts", nil, &list); err != nil {
+		if err := n.do(n.token, "GET", "/orgs/"+n.initial.Org+"/alerts", nil, &list); err != nil {
 			return err
 		}
 		return expect(slices.Contains(list.Items, alert{rule, subject, state}), "%+v", list.Items)

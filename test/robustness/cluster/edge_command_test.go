@@ -11,7 +11,7 @@ import (
 func TestEdgeCommandAcrossNodes(t *testing.T) {
 	t.Parallel()
 	s := newCluster(t, options{})
-	org, control := s.welcome.Org, s.leader(0)
+	org, control := s.initial.Org, s.leader(0)
 	others := s.except(control)
 	through := others[0]
 	var enrolment struct{ Token string }
@@ -19,7 +19,7 @@ func TestEdgeCommandAcrossNodes(t *testing.T) {
 	through.call(http.MethodPost, "/orgs/"+org+"/devices/sensor/gw/enrolments", struct{}{}, &enrolment)
 	through.keepmq("command", "send", "gw", "write", "--org", org)
 	agent := exec.CommandContext(t.Context(), through.program, "edge", "--server", "https://"+through.https, "--broker", through.mqtt,
-		"--ca", s.welcome.CAFile, "--dir", t.TempDir(), "--token-stdin")
+		"--ca", s.initial.CAFile, "--dir", t.TempDir(), "--token-stdin")
 	agent.Stdin = strings.NewReader(enrolment.Token + "\n")
 	must(t, agent.Start())
 	t.Cleanup(func() { _ = agent.Wait() })

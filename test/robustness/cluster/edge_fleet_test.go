@@ -8,7 +8,7 @@ import (
 func TestEdgeFleetAcrossNodes(t *testing.T) {
 	t.Parallel()
 	s := newCluster(t, options{})
-	org, control := s.welcome.Org, s.leader(0)
+	org, control := s.initial.Org, s.leader(0)
 	others := s.except(control)
 	through := others[0]
 	shows := func(pattern string) {

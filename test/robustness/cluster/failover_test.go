@@ -29,7 +29,7 @@ func TestFailoverPause(t *testing.T) {
 	}
 	s := newFleetCluster(t, *brokerCount)
 	s.partitionFleet()
-	group := 1 + sharded.GroupOf(engine.PartitionOf(auth.OrgID(s.welcome.Org), 0), groups)
+	group := 1 + sharded.GroupOf(engine.PartitionOf(auth.OrgID(s.initial.Org), 0), groups)
 	leader, fronts := s.leader(group), s.brokers
 	if len(fronts) == 0 {
 		fronts = s.except(leader)

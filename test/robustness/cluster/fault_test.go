@@ -158,7 +158,7 @@ func (s *site) crashAll() {
 func (n *node) checkMinority() {
 	const why = `no majority: this node reaches [01] of \d`
 	await(n.t, "a minority says so over MQTT", func() error {
-		_, err := n.connect(n.users[0].as("minority"), patience)
+		_, err := n.connect(n.users[0].as("minority"), timeout)
 		must(n.t, expect(err != nil, "%v accepts a client without a majority", n))
 		return matches("CONNACK 0x88: "+why, err)
 	})

@@ -43,11 +43,11 @@ func (s *site) registerFleet(size int) (logins []deviceLogin) {
 		var made struct {
 			Items []struct{ ID, Token, Problem string }
 		}
-		s.nodes[0].call("POST", "/orgs/"+s.welcome.Org+"/device-imports", object{"devices": devices, "no_scram": true}, &made)
+		s.nodes[0].call("POST", "/orgs/"+s.initial.Org+"/device-imports", object{"devices": devices, "no_scram": true}, &made)
 		must(s.t, expect(len(made.Items) == len(devices), "%d devices were imported", len(made.Items)))
 		for _, d := range made.Items {
 			must(s.t, expect(d.Token != "", "%s: %s", d.ID, d.Problem))
-			logins = append(logins, deviceLogin{"d:" + s.welcome.Org + ":sensor:" + d.ID, d.Token})
+			logins = append(logins, deviceLogin{"d:" + s.initial.Org + ":sensor:" + d.ID, d.Token})
 		}
 	}
 	return logins
@@ -69,7 +69,7 @@ func (s *site) newFleet(persistent bool) *fleet {
 // add returns when more devices are connected.
 func (f *fleet) add(logins []deviceLogin, brokers ...*node) {
 	f.size += len(logins)
-	part := fleetPart{CAFile: f.welcome.CAFile, Persistent: f.persistent, Next: f.next}
+	part := fleetPart{CAFile: f.initial.CAFile, Persistent: f.persistent, Next: f.next}
 	for _, b := range brokers {
 		part.Brokers = append(part.Brokers, b.mqtt)
 	}
@@ -127,10 +127,10 @@ func (f *fleet) start(r round) tally {
 	return sum
 }
 
-// poll is await with more patience for a larger fleet.
+// poll is await with a longer timeout for a larger fleet.
 func (f *fleet) poll(what string, every time.Duration, try func() error) {
 	f.t.Helper()
-	deadline := time.Now().Add(2*patience + time.Duration(f.size)*10*time.Millisecond)
+	deadline := time.Now().Add(2*timeout + time.Duration(f.size)*10*time.Millisecond)
 	for err := try(); err != nil; err = try() {
 		must(f.t, expect(time.Now().Before(deadline), "waiting until %s: %v", what, err))
 		time.Sleep(every)
@@ -154,7 +154,7 @@ func (f *fleet) awaitAcknowledged() tally {
 // awaitRecorded waits until history has a reading of every device in a channel.
 func (f *fleet) awaitRecorded(through *node, channel string) {
 	f.t.Helper()
-	path := "/orgs/" + f.welcome.Org + "/prometheus/api/v1/query?query=" + url.QueryEscape("sum(last_over_time("+channel+"[1h]))")
+	path := "/orgs/" + f.initial.Org + "/prometheus/api/v1/query?query=" + url.QueryEscape("sum(last_over_time("+channel+"[1h]))")
 	f.poll("history has all of "+channel, max(100*time.Millisecond, time.Duration(f.size)*50*time.Microsecond), func() error {
 		var answer struct {
 			Data struct {

@@ -30,7 +30,7 @@ func newFleetCluster(t *testing.T, brokers int) *site {
 
 func (s *site) partitionFleet() {
 	if *fleetPartitions > 1 {
-		s.nodes[0].keepmq("org", "set", s.welcome.Org, "--partitions", fmt.Sprint(*fleetPartitions), "--yes")
+		s.nodes[0].keepmq("org", "set", s.initial.Org, "--partitions", fmt.Sprint(*fleetPartitions), "--yes")
 	}
 }
 
@@ -57,7 +57,7 @@ func TestFleetOnBrokers(t *testing.T) {
 		s.logGrowth(f)
 	}
 
-	leader, broker := s.leader(1+sharded.GroupOf(engine.PartitionOf(auth.OrgID(s.welcome.Org), 0), groups)), s.brokers[0]
+	leader, broker := s.leader(1+sharded.GroupOf(engine.PartitionOf(auth.OrgID(s.initial.Org), 0), groups)), s.brokers[0]
 	s.brokers = s.brokers[1:]
 	killed := f.killDuring("first_fault", broker, leader)
 	back := f.await("all are back", func(t tally) bool { return t.Cuts[broker.mqtt] >= f.size/(len(s.brokers)+2) && t.Connected == f.size })
@@ -96,7 +96,7 @@ func TestFleetDoublesPartitions(t *testing.T) {
 // doublePartitions changes the layout while round follows round. All must be recorded whole, and no device may be disconnected.
 func (f *fleet) doublePartitions() {
 	f.healthy()
-	path := "/orgs/" + f.welcome.Org
+	path := "/orgs/" + f.initial.Org
 	roundTime := time.Duration(float64(f.size) / *fleetRate * float64(time.Second))
 	before := f.await("all are connected", func(t tally) bool { return t.Connected == f.size })
 	f.start(round{ResetWait: true})

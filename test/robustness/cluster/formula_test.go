@@ -10,7 +10,7 @@ import (
 func TestRunningTotalAcrossChangesOfLeader(t *testing.T) {
 	t.Parallel()
 	s := newIdleCluster(t, options{})
-	control, org := s.leader(0), s.welcome.Org
+	control, org := s.leader(0), s.initial.Org
 	others := s.except(control)
 	door := others[0]
 	door.keepmq("org", "set", org, "--partitions", "3", "--yes")

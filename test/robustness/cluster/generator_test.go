@@ -140,7 +140,7 @@ func (g *generator) keepConnected(i int) {
 func (g *generator) connect(broker string, login deviceLogin) (*conn, error) {
 	g.dialing <- struct{}{}
 	defer func() { <-g.dialing }()
-	from := &net.Dialer{Timeout: patience, KeepAlive: -1, LocalAddr: &net.TCPAddr{IP: net.ParseIP(g.Source)}}
+	from := &net.Dialer{Timeout: timeout, KeepAlive: -1, LocalAddr: &net.TCPAddr{IP: net.ParseIP(g.Source)}}
 	nc, err := tls.DialWithDialer(from, "tcp", broker, g.tls)
 	if err != nil {
 		return nil, err
@@ -150,7 +150,7 @@ func (g *generator) connect(broker string, login deviceLogin) (*conn, error) {
 	if g.Persistent {
 		p.CleanStart, p.Properties.SessionExpiry = false, mqtt.Some[uint32](3600)
 	}
-	c, err := greet(nc, p, patience)
+	c, err := greet(nc, p, timeout)
 	if err != nil {
 		return nil, err
 	}
@@ -223,7 +223,7 @@ func (m *meter) write(events []meterEvent) {
 		p := mqtt.Publish{PacketID: e.id, QoS: 1, Topic: []byte("iot-2/evt/status/fmt/json"), Payload: fmt.Appendf(nil, "{%q:1}", e.channel)}
 		packets = p.Append(packets, mqtt.V5)
 	}
-	_ = m.conn.SetWriteDeadline(time.Now().Add(patience))
+	_ = m.conn.SetWriteDeadline(time.Now().Add(timeout))
 	_, _ = m.conn.Write(packets) // the reader notices
 }
 

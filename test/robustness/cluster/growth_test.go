@@ -47,7 +47,7 @@ func TestReplicasMoveUnderClients(t *testing.T) {
 func TestDamagedReplicaIsReportedAndRepaired(t *testing.T) {
 	t.Parallel()
 	s := newIdleCluster(t, options{})
-	org, leader := s.welcome.Org, s.leader(0)
+	org, leader := s.initial.Org, s.leader(0)
 	other := s.except(leader)[0]
 	other.keepmq("artifact", "push", "firmware", "1", s.file("firmware", firmware), "--org", org)
 	stored, err := filepath.Glob(filepath.Join(leader.data, "cluster/0/state-*/artifacts", org, "*"))

@@ -41,7 +41,7 @@ func TestHandoverAcrossNodes(t *testing.T) {
 		_, _ = next[*mqtt.Connack](c) // none comes
 		s.within(maxRevocation, handedOver, "handed over: disconnected")
 		for _, n := range s.nodes {
-			_, err := n.connect(old, patience)
+			_, err := n.connect(old, timeout)
 			must(t, expect(err != nil, "%v accepts the old token", n))
 		}
 	}

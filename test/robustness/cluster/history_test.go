@@ -110,7 +110,7 @@ func check[State comparable](ops []porcupine.Operation, first State, step func(S
 	result, info := porcupine.CheckOperationsVerbose(porcupine.Model{
 		Init: func() any { return first },
 		Step: func(s, in, _ any) (bool, any) { return step(s.(State), in.(event)) },
-	}, ops, 10*patience)
+	}, ops, 10*timeout)
 	if result == porcupine.Ok {
 		return nil
 	}

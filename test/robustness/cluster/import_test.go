@@ -10,7 +10,7 @@ import (
 func TestImportAcrossNodes(t *testing.T) {
 	t.Parallel()
 	s := newCluster(t, options{})
-	path, device := "/orgs/"+s.welcome.Org+"/readings/imports", s.welcome.Device.ID
+	path, device := "/orgs/"+s.initial.Org+"/readings/imports", s.initial.Device.ID
 	at := time.Now().Add(-time.Hour).UTC()
 	first := s.nodes[0]
 	var started struct{ ID string }
@@ -34,7 +34,7 @@ func TestDeviceImportAcrossNodes(t *testing.T) {
 	t.Parallel()
 	s := newCluster(t, options{})
 	const devices = 250
-	org, typ := "/orgs/"+s.welcome.Org, s.welcome.Device.Type
+	org, typ := "/orgs/"+s.initial.Org, s.initial.Device.Type
 	var list []object
 	for i := range devices {
 		list = append(list, object{"type": typ, "id": fmt.Sprint("n", i)})

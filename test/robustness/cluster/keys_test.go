@@ -138,7 +138,7 @@ func TestRotationSurvivesKillsAndAFullDisk(t *testing.T) {
 		before, ended := size(), make(chan error, 1)
 		go func() { ended <- n.do(n.token, "POST", "/server/keys/rotate", nil, nil) }()
 		for began := time.Now(); size() == before; time.Sleep(50 * time.Microsecond) {
-			must(t, expect(time.Since(began) < patience, "the master key does not change"))
+			must(t, expect(time.Since(began) < timeout, "the master key does not change"))
 		}
 		time.Sleep(time.Duration(round*round) * 500 * time.Microsecond)
 		n.kill()

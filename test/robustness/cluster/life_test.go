@@ -62,7 +62,7 @@ func (n *node) storeData() {
 
 // storeVersion stores a version of an artifact, and its number as a reading.
 func (n *node) storeVersion(version string) {
-	org, d := n.welcome.Org, n.welcome.Device
+	org, d := n.initial.Org, n.initial.Device
 	c := n.client(account{Username: "use-token-auth", Password: d.Token}.as("d:" + org + ":" + d.Type + ":" + d.ID))
 	must(n.t, errors.Join(c.publish("iot-2/evt/status/fmt/json", `{"n":`+version+`}`, false), c.Close()))
 	n.keepmq("artifact", "push", "firmware", version, n.file("firmware", firmware+version), "--org", org)
@@ -72,7 +72,7 @@ func (n *node) storeVersion(version string) {
 func (n *node) checkReadings(pattern string) {
 	await(n.t, "the history has the readings", func() error {
 		var list struct{ Items []struct{ Value float64 } }
-		err := n.do(n.token, "GET", "/orgs/"+n.welcome.Org+"/readings?channel=n&device="+n.welcome.Device.ID, nil, &list)
+		err := n.do(n.token, "GET", "/orgs/"+n.initial.Org+"/readings?channel=n&device="+n.initial.Device.ID, nil, &list)
 		return errors.Join(err, matches(pattern, list.Items))
 	})
 }
@@ -91,7 +91,7 @@ func (n *node) checkData() {
 	n.checkReadings(`^\[\{1\} \{2\}\]$`)
 	for _, version := range []string{"1", "2"} {
 		file := filepath.Join(n.home, n.name())
-		n.keepmq("artifact", "pull", "firmware@"+version, "--out", file, "--org", n.welcome.Org)
+		n.keepmq("artifact", "pull", "firmware@"+version, "--out", file, "--org", n.initial.Org)
 		content, err := os.ReadFile(file)
 		must(n.t, errors.Join(err, expect(string(content) == firmware+version, "version %s of the artifact has changed", version)))
 	}

@@ -48,7 +48,7 @@ func TestHAProxyClosesOnlyFailedNodes(t *testing.T) {
 	must(t, matches("^HTTP/1.1 ", status))
 
 	frozen.freeze()
-	must(t, client.SetDeadline(time.Now().Add(patience)))
+	must(t, client.SetDeadline(time.Now().Add(timeout)))
 	if _, err := io.Copy(io.Discard, client); errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Error("the client of a frozen node stays connected")
 	}

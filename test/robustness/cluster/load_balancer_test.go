@@ -38,7 +38,7 @@ func TestBehindALoadBalancer(t *testing.T) {
 func (n *node) ports() balancer.Ports { return balancer.Ports{MQTT: n.mqtt, HTTPS: n.https} }
 
 func (s *site) clientOf(ports balancer.Ports) balancer.Client {
-	return balancer.Client{From: clientAddress, To: ports, TLS: s.tls, Welcome: s.welcome, Token: s.token}
+	return balancer.Client{From: clientAddress, To: ports, TLS: s.tls, Initial: s.initial, Token: s.token}
 }
 
 // askProbe returns the status and the body of /healthz or /readyz, which must come quickly.
@@ -125,12 +125,12 @@ func (n *node) awaitProbe(path, want string) {
 
 // beginMessage sends the header of an event over HTTPS, and returns when the node asks for its body.
 func (n *node) beginMessage(address string) (net.Conn, error) {
-	nc, err := tls.DialWithDialer(dialer(patience), "tcp", address, n.tls)
+	nc, err := tls.DialWithDialer(dialer(timeout), "tcp", address, n.tls)
 	if err != nil {
 		return nil, err
 	}
-	_ = nc.SetDeadline(time.Now().Add(patience))
-	device, application := n.welcome.Device, n.welcome.Application
+	_ = nc.SetDeadline(time.Now().Add(timeout))
+	device, application := n.initial.Device, n.initial.Application
 	credentials := base64.StdEncoding.EncodeToString([]byte(application.Key + ":" + application.Token))
 	_, _ = fmt.Fprintf(nc, "POST /api/v0002/application/types/%s/devices/%s/events/slow HTTP/1.1\r\n"+
 		"Host: localhost\r\nAuthorization: Basic %s\r\nContent-Type: application/json\r\n"+

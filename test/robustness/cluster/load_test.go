@@ -259,7 +259,7 @@ func (l *load) rush() {
 		x.order(rushSize)
 	}
 	x, left := l.streams[rand.N(len(l.streams))], rushSize/2+rand.N(rushSize/2-window)
-	for began := time.Now(); len(x.due) > left && time.Since(began) < patience; {
+	for began := time.Now(); len(x.due) > left && time.Since(began) < timeout; {
 		time.Sleep(100 * time.Microsecond)
 	}
 }

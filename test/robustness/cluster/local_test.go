@@ -231,7 +231,7 @@ func TestDrainAndWillGrace(t *testing.T) {
 			_, err := next[*mqtt.Connack](c) // none comes
 			ended := time.Now()
 			if err = matches("DISCONNECT 0x8b", err); err == nil && i > 0 {
-				c, err = other.connect(p, patience)
+				c, err = other.connect(p, timeout)
 			}
 			if err != nil {
 				t.Errorf("%s: %v", p.ClientID, err)
@@ -262,7 +262,7 @@ func TestDrainAndWillGrace(t *testing.T) {
 func TestPresenceAcrossAChangeOfControl(t *testing.T) {
 	t.Parallel()
 	s := newCluster(t, options{})
-	control, org := s.leader(0), s.welcome.Org
+	control, org := s.leader(0), s.initial.Org
 	other := s.except(control)[0]
 	connect := func(n *node, id string) string {
 		var device struct{ Token string }
@@ -280,7 +280,7 @@ func TestPresenceAcrossAChangeOfControl(t *testing.T) {
 	}
 	before := state(stays, true)
 	state(goes, true)
-	application := account{Username: s.welcome.Application.Key, Password: s.welcome.Application.Token}
+	application := account{Username: s.initial.Application.Key, Password: s.initial.Application.Token}
 	monitor := other.client(application.as("a:" + org + ":monitor"))
 	monitor.send(&mqtt.Subscribe{PacketID: 1, Subscriptions: []mqtt.Subscription{{Filter: "iot-2/type/sensor/id/+/mon", RetainHandling: mqtt.RetainDoNotSend}}})
 	_, err := next[*mqtt.Suback](monitor)

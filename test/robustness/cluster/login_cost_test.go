@@ -44,7 +44,7 @@ func (s *site) loginCost(through []*node) map[*node]time.Duration {
 		idleTime  = 15 * time.Second
 		auditTime = 65 * time.Second // until a new server has verified its audit log
 	)
-	s.nodes[0].keepmq("limit", "preset", "installation", "--org", s.welcome.Org)
+	s.nodes[0].keepmq("limit", "preset", "installation", "--org", s.initial.Org)
 	audited := time.After(auditTime)
 	logins := s.registerFleet(*measuredLogins)
 	<-audited
@@ -76,7 +76,7 @@ func (s *site) connectDevices(logins []deviceLogin, through []*node) {
 	for i, login := range logins {
 		p := account{Username: "use-token-auth", Password: login.Token}.as(login.ClientID)
 		p.KeepAlive = 3600
-		c, err := through[i%len(through)].connect(p, patience)
+		c, err := through[i%len(through)].connect(p, timeout)
 		if err != nil {
 			s.t.Error(err)
 			return
@@ -108,7 +108,7 @@ func TestLockOfAFleet(t *testing.T) {
 	f.next = "127.0.0.1:0" // their reconnects would take the CPU time of the nodes
 	f.add(s.registerFleet(*measuredLogins), s.nodes...)
 	time.Sleep(writeTime)
-	s.nodes[0].keepmq("lock", "create", "type", "sensor", "--reason", "recalled", "--org", s.welcome.Org)
+	s.nodes[0].keepmq("lock", "create", "type", "sensor", "--reason", "recalled", "--org", s.initial.Org)
 	locked := time.Now()
 	f.await("all are cut off", func(t tally) bool { return t.Connected == 0 })
 	t.Logf("%d devices were cut off in %v", f.size, time.Since(locked))

@@ -56,7 +56,7 @@ func TestLoginService(t *testing.T) {
 	shows("/devices?state=online", `"p1"`)
 	shows("/login-services/fleet/clients", `"p1"`)
 	service.Handle(http.NotFound)
-	_, err := b.connect(pump("p2").as("p2"), patience)
+	_, err := b.connect(pump("p2").as("p2"), timeout)
 	must(t, matches("CONNACK 0x88", err))
 	leader := s.leader(0)
 	leader.kill()

@@ -35,7 +35,7 @@ func TestReplicasCheckLogins(t *testing.T) {
 
 		control.call("PATCH", "/orgs/"+user.org+"/users/"+user.name, object{"disabled": true}, nil)
 		must(t, matches("DISCONNECT", last.receives("nothing")))
-		_, err := n.connect(user.as(s.name()), patience)
+		_, err := n.connect(user.as(s.name()), timeout)
 		must(t, matches(`CONNACK.*\(refusal `, err)) // only the leader numbers refusals
 
 		n.checkCertificateOnReplica(control)
@@ -47,10 +47,10 @@ func (n *node) checkCertificateOnReplica(control *node) {
 	org, name := n.users[0].org, n.name()
 	config := n.ownCertificate(org, name)
 	connect := func() (*conn, error) {
-		nc, err := tls.DialWithDialer(dialer(patience), "tcp", n.mqtt, config)
+		nc, err := tls.DialWithDialer(dialer(timeout), "tcp", n.mqtt, config)
 		must(n.t, err)
 		n.t.Cleanup(func() { _ = nc.Close() })
-		return greet(nc, &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: n.name()}, patience)
+		return greet(nc, &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: n.name()}, timeout)
 	}
 	var last *conn
 	before := control.replicaLogins()

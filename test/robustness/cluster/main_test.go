@@ -37,7 +37,7 @@ var (
 )
 
 const (
-	patience      = 30 * time.Second // for anything without a promised time
+	timeout       = 30 * time.Second // for anything without a promised time
 	maxOutage     = 5 * time.Second
 	maxRevocation = time.Second
 	nextVersion   = "v99.0.0"
@@ -78,10 +78,10 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// retry calls try until it succeeds or patience runs out.
+// retry calls try until it succeeds or the timeout has passed.
 func retry(try func() error) error {
 	for began := time.Now(); ; time.Sleep(min(10*time.Millisecond+time.Since(began)/2, 150*time.Millisecond)) {
-		if err := try(); err == nil || time.Since(began) > patience {
+		if err := try(); err == nil || time.Since(began) > timeout {
 			return err
 		}
 	}

@@ -21,7 +21,7 @@ func TestMappedDevicesAcrossNodes(t *testing.T) {
 		t.Helper()
 		var connection struct{ Connected bool }
 		var readings struct{ Items []struct{ Value float64 } }
-		for deadline := time.Now().Add(2 * patience); !connection.Connected || len(readings.Items) == 0; time.Sleep(100 * time.Millisecond) {
+		for deadline := time.Now().Add(2 * timeout); !connection.Connected || len(readings.Items) == 0; time.Sleep(100 * time.Millisecond) {
 			if time.Now().After(deadline) {
 				t.Fatalf("%s has %+v and %+v", id, connection, readings)
 			}

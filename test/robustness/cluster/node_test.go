@@ -131,7 +131,7 @@ func (n *node) start(args ...string) {
 	}()
 }
 
-// ready waits for the node's welcome.
+// ready waits until the node has started, and returns the addresses and credentials that it printed.
 func (n *node) ready() (w server.Welcome) {
 	n.t.Helper()
 	await(n.t, fmt.Sprint(n, " is ready"), func() error { return json.NewDecoder(strings.NewReader(n.read("out"))).Decode(&w) })
@@ -165,7 +165,7 @@ func (n *node) exitCode() int {
 	n.t.Helper()
 	select {
 	case <-n.exited:
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		n.t.Fatalf("%v does not exit", n)
 	}
 	return n.cmd.ProcessState.ExitCode()
@@ -209,7 +209,7 @@ func (n *node) fillDisk() (free func()) {
 func (n *node) run(args ...string) (string, error) {
 	login, _ := json.Marshal(object{"version": 1, "server": "https://" + n.https, "token": n.token})
 	must(n.t, os.WriteFile(filepath.Join(n.home, "login.json"), login, 0o600))
-	ctx, cancel := context.WithTimeout(n.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(n.t.Context(), timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, n.program, args...)
 	cmd.Dir, cmd.Env = n.home, []string{"KEEPMQ_CONFIG_DIR=" + n.home, "KEEPMQ_CA=" + filepath.Join(n.data, "ca.pem")}

@@ -13,10 +13,10 @@ func TestOpenDashboardAcrossNodes(t *testing.T) {
 	s := newCluster(t, options{})
 	leader := s.leader(0)
 	others := s.except(leader)
-	call := func(method, path string, in, out any) { others[0].call(method, "/orgs/"+s.welcome.Org+path, in, out) }
+	call := func(method, path string, in, out any) { others[0].call(method, "/orgs/"+s.initial.Org+path, in, out) }
 	link, revoke := fixture.ShareTable(call)
 	board := fixture.FollowLink(t, others[1].https, s.tls, link)
-	reading := object{"device": s.welcome.Device.ID, "channel": "celsius", "times": []int64{time.Now().UnixMilli()}, "values": []float64{21.5}}
+	reading := object{"device": s.initial.Device.ID, "channel": "celsius", "times": []int64{time.Now().UnixMilli()}, "values": []float64{21.5}}
 	call("POST", "/readings", reading, nil)
 	board.Awaits(`<b>21\.5`)
 

@@ -33,7 +33,7 @@ func TestClientsInPartitions(t *testing.T) {
 	const meters, rounds = 8, 2
 	reader := broker.paho(user, "reader")
 	reader.wait(reader.Subscribe("+/reading", 2, nil))
-	reader.Disconnect(uint(patience.Milliseconds()))
+	reader.Disconnect(uint(timeout.Milliseconds()))
 	for round := range rounds {
 		writer := s.nodes[round].paho(user, "writer")
 		for meter := range meters {
@@ -126,7 +126,7 @@ func (s *site) checkConnectionsInPartitions() {
 	}
 	oneMore := func() error { return s.brokers[0].probe(users[0]) }
 	await(s.t, "one more client is refused", func() error { return matches("CONNACK 0x97", oneMore()) })
-	admitted[0].Disconnect(uint(patience.Milliseconds()))
+	admitted[0].Disconnect(uint(timeout.Milliseconds()))
 	await(s.t, "there is room again", oneMore)
 }
 
@@ -164,7 +164,7 @@ func awaitValue[T any](t *testing.T, what string, from <-chan T) (value T) {
 	t.Helper()
 	select {
 	case value = <-from:
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		t.Fatalf("waiting for %s in vain", what)
 	}
 	return value

@@ -30,7 +30,7 @@ func TestOrganisationSpreads(t *testing.T) {
 		groupCount = 6
 	}
 	s := newServer(t, options{admitBrokers: true, noProxy: true})
-	first, org := s.nodes[0], s.welcome.Org
+	first, org := s.nodes[0], s.initial.Org
 	first.cluster("init", "--groups", fmt.Sprint(groupCount))
 	s.served(first)
 	first.keepmq("org", "set", org, "--partitions", fmt.Sprint(*spreadPartitions), "--yes")
@@ -81,11 +81,11 @@ func (s *site) growTo(size int) {
 // So all that this process does for their events is the work of control.
 func (s *site) measureControl(logins []deviceLogin, groupCount int) {
 	partitions := *spreadPartitions + 1 // so that there are devices for every pair of a message group and a history group
-	s.nodes[0].keepmq("org", "set", s.welcome.Org, "--partitions", fmt.Sprint(partitions), "--yes")
+	s.nodes[0].keepmq("org", "set", s.initial.Org, "--partitions", fmt.Sprint(partitions), "--yes")
 	all, control := s.healthy().Groups, s.leader(0)
 	logins = slices.DeleteFunc(logins, func(l deviceLogin) bool {
-		key := strings.TrimPrefix(l.ClientID, "d:"+s.welcome.Org+":")
-		messages := (sharded.GroupOf(engine.PartitionOf(auth.OrgID(s.welcome.Org), 0), groupCount) + keyhash.Of(key, partitions)) % groupCount
+		key := strings.TrimPrefix(l.ClientID, "d:"+s.initial.Org+":")
+		messages := (sharded.GroupOf(engine.PartitionOf(auth.OrgID(s.initial.Org), 0), groupCount) + keyhash.Of(key, partitions)) % groupCount
 		readings := groupCount + keyhash.Of(key, groupCount)
 		return slices.Contains(all[1+messages].Nodes, control.id) || slices.Contains(all[1+readings].Nodes, control.id)
 	})
@@ -173,7 +173,7 @@ func (s *site) loggedBytes() map[uint64]int64 {
 // checkLeadersFollowControl checks that a dashboard and an alarm follow a device's events, and that its successor inherits neither
 // its readings nor its alarm.
 func (s *site) checkLeadersFollowControl() {
-	n, org := s.nodes[0], s.welcome.Org
+	n, org := s.nodes[0], s.initial.Org
 	call := func(method, path string, in, out any) { n.call(method, "/orgs/"+org+path, in, out) }
 	call("POST", "/alarm-rules", object{"name": "Warm", "channel": "celsius", "above": 20}, nil)
 	link, _ := fixture.ShareTable(call)

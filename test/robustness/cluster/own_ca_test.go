@@ -63,10 +63,10 @@ func (s *site) checkRegistered(org string) {
 
 func (s *site) checkRevocation(org string, config *tls.Config, revocation object) {
 	connect := func(n *node) (*conn, error) {
-		nc, err := tls.DialWithDialer(dialer(patience), "tcp", n.mqtt, config)
+		nc, err := tls.DialWithDialer(dialer(timeout), "tcp", n.mqtt, config)
 		must(s.t, err)
 		s.t.Cleanup(func() { _ = nc.Close() })
-		return greet(nc, &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: s.name(), Username: mqtt.Some(org + "/")}, patience)
+		return greet(nc, &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: s.name(), Username: mqtt.Some(org + "/")}, timeout)
 	}
 	v := victims{site: s}
 	for _, n := range s.nodes {

@@ -20,7 +20,7 @@ func TestQueuePolicies(t *testing.T) {
 	for i, node := range s.nodes {
 		reader := node.paho(user, fmt.Sprint("forgotten", i))
 		reader.wait(reader.Subscribe("+/reading", 1, nil))
-		reader.Disconnect(uint(patience.Milliseconds()))
+		reader.Disconnect(uint(timeout.Milliseconds()))
 	}
 	writer := s.nodes[1].paho(user, "writer")
 	for range 3 {

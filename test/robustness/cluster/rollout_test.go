@@ -10,11 +10,11 @@ import (
 
 // update asks for updates as the first device, and reads at most limit bytes of the answer.
 func (n *node) update(method, path, body string, limit int64) (*http.Response, error) {
-	r, err := http.NewRequestWithContext(n.t.Context(), method, "https://"+n.https+"/ota/"+n.welcome.Org+"/update/firmware"+path, strings.NewReader(body))
+	r, err := http.NewRequestWithContext(n.t.Context(), method, "https://"+n.https+"/ota/"+n.initial.Org+"/update/firmware"+path, strings.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
-	device := n.welcome.Device
+	device := n.initial.Device
 	r.SetBasicAuth(device.Type+":"+device.ID, device.Token)
 	answer, err := web(n.tls).Do(r)
 	if err != nil {
@@ -29,7 +29,7 @@ func (n *node) update(method, path, body string, limit int64) (*http.Response, e
 func TestRolloutAcrossNodes(t *testing.T) {
 	t.Parallel()
 	s := newCluster(t, options{})
-	org, control := s.welcome.Org, s.leader(0)
+	org, control := s.initial.Org, s.leader(0)
 	others := s.except(control)
 	asks := func(what, method, path, body string, limit int64) {
 		await(t, what, func() error {

@@ -16,16 +16,16 @@ func TestRootRotation(t *testing.T) {
 	s := newIdleCluster(t, options{})
 	control := s.leader(0)
 	follower := s.except(control)[0]
-	org, id := s.welcome.Org, s.name()
+	org, id := s.initial.Org, s.name()
 	control.call("POST", "/orgs/"+org+"/devices", object{"type": "sensor", "id": id}, nil)
 	connect := func(config *tls.Config) (*conn, error) {
 		config.RootCAs = s.tls.RootCAs
-		nc, err := tls.DialWithDialer(dialer(patience), "tcp", follower.mqtt, config)
+		nc, err := tls.DialWithDialer(dialer(timeout), "tcp", follower.mqtt, config)
 		if err != nil {
 			return nil, err
 		}
 		t.Cleanup(func() { _ = nc.Close() })
-		return greet(nc, &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: "d:" + org + ":sensor:" + id}, patience)
+		return greet(nc, &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: "d:" + org + ":sensor:" + id}, timeout)
 	}
 	former, _ := control.enrolSensor(id)
 	var held *conn

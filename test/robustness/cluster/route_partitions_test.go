@@ -75,7 +75,7 @@ func (p *plant) watson(n *node, method, path, body, want string) error {
 
 func (p *plant) client(n *node) (c *conn) {
 	await(p.t, "the application connects", func() (err error) {
-		c, err = n.connect(account{Username: p.key.Key, Password: p.key.Token}.as("a:plant0:"+p.name()), patience)
+		c, err = n.connect(account{Username: p.key.Key, Password: p.key.Token}.as("a:plant0:"+p.name()), timeout)
 		return err
 	})
 	return c
@@ -212,7 +212,7 @@ func (p *plant) bridges(n *node) {
 	for _, user := range p.users {
 		n.keepmq("org", "set", user.org, "--partitions", "3", "--partition-by", "site/{key}/#", "--yes")
 	}
-	authority, err := os.ReadFile(p.welcome.CAFile)
+	authority, err := os.ReadFile(p.initial.CAFile)
 	must(p.t, err)
 	n.call("POST", "/orgs/"+near.org+"/bridges", object{"name": "far", "address": n.mqtt, "authority": string(authority),
 		"username": far.Username, "password": far.Password, "routes": []object{{"direction": "out", "filter": "site/#", "qos": 2}}}, nil)

@@ -18,7 +18,7 @@ func TestEventSchemaAcrossNodes(t *testing.T) {
 	must(t, device.publish("site/m1/data", `{}`, false))
 
 	others[1].call("PUT", org+"/types/meter/schema", object{"schema": `{"required": ["kwh"]}`, "on_invalid": "refuse"}, nil)
-	for deadline := time.Now().Add(patience); device.publish("site/m1/data", `{}`, false) == nil; time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(timeout); device.publish("site/m1/data", `{}`, false) == nil; time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("an invalid event is still accepted")
 		}

@@ -167,7 +167,7 @@ func TestSeeds(t *testing.T) {
 func (n *node) killAt(file string) {
 	n.t.Helper()
 	for began := time.Now(); !n.has(file); time.Sleep(200 * time.Microsecond) {
-		must(n.t, expect(time.Since(began) < patience, "%v never wrote %s", n, file))
+		must(n.t, expect(time.Since(began) < timeout, "%v never wrote %s", n, file))
 	}
 	n.kill()
 	n.start("--service")

@@ -39,7 +39,7 @@ type site struct {
 	home    string // where commands run
 	tls     *tls.Config
 	token   string
-	welcome server.Welcome
+	initial server.Welcome
 	users   []account // of one organisation in each group
 	load    *load
 	serial  int // makes names unique
@@ -97,9 +97,9 @@ func newServer(t *testing.T, o options) *site {
 	s := newSite(t, o)
 	n := s.newNode()
 	n.start()
-	s.nodes, s.welcome = []*node{n}, n.ready()
-	s.trust(s.welcome.CAFile)
-	s.token = n.signIn(s.welcome.LoginCode)
+	s.nodes, s.initial = []*node{n}, n.ready()
+	s.trust(s.initial.CAFile)
+	s.token = n.signIn(s.initial.LoginCode)
 	for i := 0; len(s.users) < groups; i++ {
 		if org := fmt.Sprint("plain", i); sharded.GroupOf(engine.PartitionOf(auth.OrgID(org), 0), groups) == len(s.users) {
 			n.call("POST", "/orgs", object{"id": org, "profile": "plain"}, nil)
@@ -263,7 +263,7 @@ func (s *site) served(nodes ...*node) {
 }
 
 func (n *node) probe(user account) error {
-	c, err := n.connect(user.as("probe"), patience)
+	c, err := n.connect(user.as("probe"), timeout)
 	if err == nil {
 		err = c.publish("probe", "x", true)
 		c.Close()

@@ -16,7 +16,7 @@ func TestServicesFollowThePrimary(t *testing.T) {
 	t.Parallel()
 	db := routedb.Start(t)
 	s, standby := newRegions(t, options{storing: 1, config: routedb.Allow}, 1)
-	main, west, org := s.nodes[0], standby[0], s.welcome.Org
+	main, west, org := s.nodes[0], standby[0], s.initial.Org
 	broker, dns := s.inviteBroker(), newAlias(main)
 	main.startAgent("first", dns.https, dns.mqtt, "--interval", "1s")
 	main.startAgent("second", dns.https, dns.mqtt)
@@ -76,7 +76,7 @@ func (p *plant) epochs() []string {
 func (n *node) readingsBeyond(earlier []string) (rows []string) {
 	n.t.Helper()
 	await(n.t, "the agent's history is whole, and grows", func() error {
-		out, err := n.run("history", "export", "first", "--org", n.welcome.Org)
+		out, err := n.run("history", "export", "first", "--org", n.initial.Org)
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, out)
 		}
@@ -113,7 +113,7 @@ func (s *site) checkRefused(accounts []account, nodes ...*node) {
 	for _, n := range nodes {
 		for _, a := range accounts {
 			await(s.t, "a revoked account is refused", func() error {
-				_, err := n.connect(a.as("revoked"), patience)
+				_, err := n.connect(a.as("revoked"), timeout)
 				must(s.t, expect(err != nil, "%v accepts the revoked account %s", n, a.name))
 				return matches("CONNACK 0x8[67]", err)
 			})

@@ -16,12 +16,12 @@ import (
 func (n *node) sendsClientsTo(primary *node) {
 	_, port, _ := net.SplitHostPort(primary.mqtt)
 	await(n.t, "the standby names the primary", func() error {
-		nc, err := tls.DialWithDialer(dialer(patience), "tcp", n.mqtt, n.tls)
+		nc, err := tls.DialWithDialer(dialer(timeout), "tcp", n.mqtt, n.tls)
 		if err != nil {
 			return err
 		}
 		defer nc.Close()
-		c := &conn{Conn: nc, reader: mqtt.NewReader(nc, 1<<20), timeout: patience}
+		c := &conn{Conn: nc, reader: mqtt.NewReader(nc, 1<<20), timeout: timeout}
 		c.send(n.users[0].as("redirected"))
 		ack, err := next[*mqtt.Connack](c)
 		if err != nil {
@@ -49,7 +49,7 @@ func (n *node) says(pattern string, args ...string) {
 func TestPromotionActsAsARestore(t *testing.T) {
 	t.Parallel()
 	s, standby := newRegions(t, options{storing: 1}, 1)
-	main, west, org := s.nodes[0], standby[0], s.welcome.Org
+	main, west, org := s.nodes[0], standby[0], s.initial.Org
 	west.sendsClientsTo(main)
 
 	main.keepmq("artifact", "push", "missing", "1", s.file("missing", "an image"), "--org", org)
@@ -57,7 +57,7 @@ func TestPromotionActsAsARestore(t *testing.T) {
 	west.removeArtifacts(org)
 	main.keepmq("artifact", "push", "firmware", "2", s.file("image", "new image"), "--org", org)
 	main.keepmq("rollout", "start", "firmware@2", "--all", "--org", org)
-	main.keepmq("command", "send", s.welcome.Device.ID, "reboot", "--org", org)
+	main.keepmq("command", "send", s.initial.Device.ID, "reboot", "--org", org)
 	main.call(http.MethodPost, "/orgs", object{"id": "gone00", "profile": "plain"}, nil)
 	main.call(http.MethodDelete, "/orgs/gone00", nil, nil)
 	main.retain("before")
@@ -75,7 +75,7 @@ func TestPromotionActsAsARestore(t *testing.T) {
 	s.promote("west")
 	west.checkRetained("before", "after")
 	west.says("halted(?s:.*)standby region", "rollout", "status", "--org", org)
-	west.says("cancelled", "command", "list", s.welcome.Device.ID, "--org", org)
+	west.says("cancelled", "command", "list", s.initial.Device.ID, "--org", org)
 	west.says("including revocations", "alert", "list", "--json", "--org", org)
 	west.says("firmware.*available(?s:.*)missing.*quarantined", "artifact", "list", "--org", org)
 	must(t, matches("404", west.do(s.token, http.MethodGet, "/orgs/gone00", nil, nil)))

@@ -31,7 +31,7 @@ func TestStateOutlastsItsLeader(t *testing.T) {
 	})
 
 	await(t, "the device has applied its state", func() error {
-		device, err := others[0].connect(user.as("device"), patience)
+		device, err := others[0].connect(user.as("device"), timeout)
 		if err != nil {
 			return err
 		}
@@ -62,7 +62,7 @@ func TestStateOutlastsItsLeader(t *testing.T) {
 // useAWSTopics has a thing start its job and report to a named shadow, while a backend listens on another node.
 func useAWSTopics(near, far *node, thing, backend account) error {
 	root := "$aws/things/" + thing.name
-	listener, err := far.connect(backend.as("backend"), patience)
+	listener, err := far.connect(backend.as("backend"), timeout)
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func useAWSTopics(near, far *node, thing, backend account) error {
 	if err := listener.subscribe(root+"/shadow/name/wifi/update/documents", 0); err != nil {
 		return err
 	}
-	device, err := near.connect(thing.as("thing"), patience)
+	device, err := near.connect(thing.as("thing"), timeout)
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ import (
 func TestUploadAcrossAChangeOfLeader(t *testing.T) {
 	t.Parallel()
 	s := newCluster(t, options{})
-	org, leader := s.welcome.Org, s.leader(0)
+	org, leader := s.initial.Org, s.leader(0)
 	other, uploads := s.except(leader)[0], "/orgs/"+org+"/artifact-uploads"
 	var upload struct{ ID string }
 	digest := fmt.Sprintf("%x", sha256.Sum256([]byte(firmware)))

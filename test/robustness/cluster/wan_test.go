@@ -125,7 +125,7 @@ func onOtherNetwork(enter, do func() error) error {
 // dial connects a client in the namespace.
 func (ns *namespace) dial(ctx context.Context, network, address string) (nc net.Conn, err error) {
 	err = ns.inside(func() error {
-		nc, err = dialer(patience).DialContext(ctx, network, address)
+		nc, err = dialer(timeout).DialContext(ctx, network, address)
 		return err
 	})
 	return nc, err

@@ -216,7 +216,7 @@ func (c *client) leave() {
 		return
 	}
 	c.w.Write(&mqtt.Disconnect{})
-	late := time.After(fixture.Patience)
+	late := time.After(fixture.Timeout)
 	for {
 		select {
 		case p, ok := <-c.w.Packets:

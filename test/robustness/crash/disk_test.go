@@ -39,7 +39,7 @@ func (w *world) gather() {
 	w.all = true
 	l, wait := w.begin(0)
 	l.phase.Store(draining)
-	w.until(l, 3*fixture.Patience, w.settled)
+	w.until(l, 3*fixture.Timeout, w.settled)
 	l.kill()
 	wait()
 	w.bury(l.process)
@@ -58,9 +58,9 @@ func TestFullDisk(t *testing.T) {
 	w.gather()
 	l, wait := w.begin(0)
 	l.stopping.Store(true) // connections may be refused
-	w.until(l, fixture.Patience, l.more(300))
+	w.until(l, fixture.Timeout, l.more(300))
 	free := fixture.Fill(t, w.Dir, 64<<20)
-	w.until(l, fixture.Patience, func() error {
+	w.until(l, fixture.Timeout, func() error {
 		if w.refused.Load() < 5 {
 			return errors.New("nothing is refused on a full disk")
 		}
@@ -74,7 +74,7 @@ func TestFullDisk(t *testing.T) {
 		t.Errorf("/readyz answers %d on a full disk", code)
 	}
 	free()
-	w.until(l, fixture.Patience, l.more(300))
+	w.until(l, fixture.Timeout, l.more(300))
 	if code := w.readiness(); code != http.StatusOK {
 		t.Errorf("/readyz answers %d when there is room again", code)
 	}
@@ -87,7 +87,7 @@ func TestFullDisk(t *testing.T) {
 
 // readiness returns the status of /readyz.
 func (w *world) readiness() int {
-	c := &http.Client{Transport: &http.Transport{TLSClientConfig: w.TLS.Clone(), DisableKeepAlives: true}, Timeout: fixture.Patience}
+	c := &http.Client{Transport: &http.Transport{TLSClientConfig: w.TLS.Clone(), DisableKeepAlives: true}, Timeout: fixture.Timeout}
 	res, err := c.Get("https://" + strings.Replace(w.https, "127.0.0.1", "localhost", 1) + "/readyz")
 	if err != nil {
 		w.T.Fatal(err)
@@ -167,9 +167,9 @@ func TestDiskFillsAtOnce(t *testing.T) {
 		l, wait := w.begin(0)
 		l.stopping.Store(true)
 		b := w.bystander()
-		w.until(l, fixture.Patience, l.more(100+w.rng.Int64N(300)))
+		w.until(l, fixture.Timeout, l.more(100+w.rng.Int64N(300)))
 		free := fixture.Fill(t, w.Dir, 0)
-		w.until(l, fixture.Patience, func() error {
+		w.until(l, fixture.Timeout, func() error {
 			if log := l.log.String(); !strings.Contains(log, "has failed") && !strings.Contains(log, "almost full") {
 				return errors.New("the log does not say that the disk is full")
 			}
@@ -228,7 +228,7 @@ func (w *world) awaitFailure(l *life) {
 	w.T.Helper()
 	select {
 	case <-l.exited:
-	case <-time.After(fixture.Patience):
+	case <-time.After(fixture.Timeout):
 		w.T.Fatalf("the server stays up with a failed store:\n%s", l.tail())
 	}
 	if status := l.cmd.ProcessState.ExitCode(); status != 1 {
@@ -258,14 +258,14 @@ func TestDiskTurnsReadOnly(t *testing.T) {
 	for range 2 {
 		l, wait := w.begin(0)
 		l.stopping.Store(true)
-		w.until(l, fixture.Patience, l.more(100+w.rng.Int64N(300)))
+		w.until(l, fixture.Timeout, l.more(100+w.rng.Int64N(300)))
 		// Nothing may be under way: the kernel says that a sync succeeded if the
 		// journal is aborted at the wrong moment, which no program can help.
 		l.phase.Store(draining)
-		w.until(l, fixture.Patience, w.quiet)
+		w.until(l, fixture.Timeout, w.quiet)
 		fixture.Run(t, "mount", "-o", "remount,abort", d.path) // what ext4 does after an error of the disk
 		l.phase.Store(loading)
-		w.until(l, fixture.Patience, func() error {
+		w.until(l, fixture.Timeout, func() error {
 			if !strings.Contains(l.log.String(), "has failed") {
 				return errors.New("the log does not say that the disk has failed")
 			}
@@ -290,12 +290,12 @@ func TestWritesFail(t *testing.T) {
 	for range 3 {
 		l, wait := w.begin(0)
 		l.stopping.Store(true)
-		w.until(l, fixture.Patience, l.more(100+w.rng.Int64N(300)))
+		w.until(l, fixture.Timeout, l.more(100+w.rng.Int64N(300)))
 		limit := unix.Rlimit{Cur: 128 << 10, Max: unix.RLIM_INFINITY}
 		if err := unix.Prlimit(l.cmd.Process.Pid, unix.RLIMIT_FSIZE, &limit, nil); err != nil {
 			t.Fatal(err)
 		}
-		w.until(l, fixture.Patience, func() error {
+		w.until(l, fixture.Timeout, func() error {
 			if !strings.Contains(l.log.String(), "has failed") {
 				return errors.New("the log does not say that the store has failed")
 			}

@@ -116,7 +116,7 @@ var alarm = regexp.MustCompile(`(?m)^(panic|fatal error|runtime error).*|^.*leve
 // start starts a server and waits until it is ready.
 func (w *world) start() *process {
 	w.T.Helper()
-	late := time.Now().Add(fixture.Patience)
+	late := time.Now().Add(fixture.Timeout)
 	for {
 		p := w.spawn()
 		err := p.wait()
@@ -192,7 +192,7 @@ func (w *world) catchUp(l *life) {
 	if looks, changes := progress(); 2*looks >= w.lives && changes >= 2*w.lives {
 		return
 	}
-	w.until(l, fixture.Patience, func() error {
+	w.until(l, fixture.Timeout, func() error {
 		if _, changes := progress(); changes < 2*w.lives || !l.looked.Load() || l.acks.Load() < 100 {
 			return errors.New("the server does no work")
 		}
@@ -271,7 +271,7 @@ func (w *world) settle(l *life, wait func()) {
 	w.T.Helper()
 	for _, phase := range []int32{draining, last} {
 		l.phase.Store(phase)
-		w.until(l, 3*fixture.Patience, w.settled)
+		w.until(l, 3*fixture.Timeout, w.settled)
 	}
 	l.phase.Store(over)
 	wait()
@@ -279,7 +279,7 @@ func (w *world) settle(l *life, wait func()) {
 	_ = l.cmd.Process.Signal(syscall.SIGTERM)
 	select {
 	case <-l.exited:
-	case <-time.After(fixture.Patience):
+	case <-time.After(fixture.Timeout):
 		w.h.fault("the server does not stop")
 	}
 	l.kill()

@@ -51,7 +51,7 @@ func newWorld(t testing.TB, dir string, seed uint64, args ...string) *world {
 		}
 	})
 	s := server.Start(t, dir, append([]string{"--mqtt", w.Broker, "--https", w.https}, args...)...)
-	w.TLS, w.Welcome = s.TLS(), s.Welcome
+	w.TLS, w.Initial = s.TLS(), s.Welcome
 	api := s.SignIn()
 	w.token = api.Token()
 	w.secrets = append(w.secrets, w.token, s.LoginCode, s.Device.Token, s.Application.Token)
@@ -134,7 +134,7 @@ func (w *world) cast() {
 
 // castThings adds a device and its application.
 func (w *world) castThings() {
-	org, d, a := w.Welcome.Org, w.Welcome.Device, w.Welcome.Application
+	org, d, a := w.Initial.Org, w.Initial.Device, w.Initial.Application
 	device := w.add(fixture.Account{Client: fmt.Sprintf("d:%s:%s:%s", org, d.Type, d.ID), User: "use-token-auth", Password: d.Token}, mqtt.V311, 10)
 	app := w.add(fixture.Account{Client: "a:" + org + ":board", User: a.Key, Password: a.Token}, mqtt.V5, 20)
 	app.r = w.h.receiver(app.id, 2)

@@ -31,7 +31,7 @@ func newFreezer(t *testing.T, args ...string) *freezer {
 		t.Skip("needs root to mount a disk and to trace the server")
 	}
 	d := fixture.New(t, fixture.RAMDisk(t, 600), args...)
-	d.Org, d.Welcome = d.Server.Org, d.Server.Welcome
+	d.Org, d.Initial = d.Server.Org, d.Server.Welcome
 	d.Typed("limit preset installation", "")
 	d.Typed("alarm create Thawing --channel celsius --above 8", "")
 	return &freezer{Installation: d}
@@ -54,7 +54,7 @@ func (f *freezer) publish(who fixture.Account, p mqtt.Publish) bool {
 }
 
 func (f *freezer) send(payload string) bool {
-	device := f.Welcome.Device
+	device := f.Initial.Device
 	who := fixture.Account{Client: "d:" + f.Org + ":" + device.Type + ":" + device.ID, User: "use-token-auth", Password: device.Token}
 	return f.publish(who, mqtt.Publish{Topic: []byte("iot-2/evt/status/fmt/json"), Payload: []byte(payload)})
 }
@@ -78,7 +78,7 @@ func (f *freezer) fillTables() {
 
 // deleteChannel makes the history write a table.
 func (f *freezer) deleteChannel() {
-	device := f.Welcome.Device
+	device := f.Initial.Device
 	_ = f.Command("history", "delete", device.Type+":"+device.ID, "spare", "--yes").Run() // the fault may refuse it
 }
 
@@ -108,7 +108,7 @@ func (f *freezer) restartIfEnded() {
 }
 
 func (f *freezer) isReady() bool {
-	c := &http.Client{Transport: &http.Transport{TLSClientConfig: f.Server.TLS(), DisableKeepAlives: true}, Timeout: fixture.Patience}
+	c := &http.Client{Transport: &http.Transport{TLSClientConfig: f.Server.TLS(), DisableKeepAlives: true}, Timeout: fixture.Timeout}
 	response, err := c.Get(fmt.Sprint("https://localhost:", f.Server.HTTPSPort, "/readyz"))
 	if err != nil {
 		return false
@@ -161,7 +161,7 @@ func (f *freezer) checkRecovery() {
 		f.send(`{"celsius": 19}`)
 		return f.isReady() && len(list[struct{}](f, "/orgs/"+f.Org+"/alarms")) > 0
 	})
-	device := f.Welcome.Device.Type + ":" + f.Welcome.Device.ID
+	device := f.Initial.Device.Type + ":" + f.Initial.Device.ID
 	f.until("all acknowledged readings are recorded", func() bool {
 		f.restartIfEnded()
 		recorded := list[struct{ Value float64 }](f, "/orgs/"+f.Org+"/readings?channel=n&device="+device)

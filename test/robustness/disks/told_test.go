@@ -110,7 +110,7 @@ func TestShorterRetentionFreesAFullDisk(t *testing.T) {
 	first := time.Now().Add(-readings * 20 * time.Second)
 	for i := range readings {
 		at := first.Add(time.Duration(i) * 20 * time.Second).UTC().Format(time.RFC3339)
-		fmt.Fprintf(&file, "%s,%s:%s,old,%v\n", at, f.Welcome.Device.Type, f.Welcome.Device.ID, math.Sin(float64(i)))
+		fmt.Fprintf(&file, "%s,%s:%s,old,%v\n", at, f.Initial.Device.Type, f.Initial.Device.ID, math.Sin(float64(i)))
 	}
 	f.Typed("history set --raw-days 90", "")
 	f.Keepmq("", "history", "import", f.File("readings.csv", file.String()))

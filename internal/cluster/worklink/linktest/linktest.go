@@ -43,14 +43,14 @@ func (l *Leaders) Dial(context.Context, auth.OrgID, int) (net.Conn, error) {
 // Pipe is net.Pipe for a link that does not break when the test's machine stalls.
 func Pipe() (net.Conn, net.Conn) {
 	near, far := net.Pipe()
-	return patient{near}, patient{far}
+	return noDeadlines{near}, noDeadlines{far}
 }
 
-// A patient connection ignores the deadlines with which package rpc detects a silent peer.
-type patient struct{ net.Conn }
+// A noDeadlines connection ignores the deadlines with which package rpc detects a silent peer.
+type noDeadlines struct{ net.Conn }
 
-func (patient) SetReadDeadline(time.Time) error  { return nil }
-func (patient) SetWriteDeadline(time.Time) error { return nil }
+func (noDeadlines) SetReadDeadline(time.Time) error  { return nil }
+func (noDeadlines) SetWriteDeadline(time.Time) error { return nil }
 
 // HandOver ends the workers in good order, and returns how many were started since the last end.
 func (l *Leaders) HandOver() int { return l.end(func(w worker) { w.retire() }) }

@@ -161,7 +161,7 @@ func testSharedHandoverPaced(t *testing.T, s Store) {
 	}
 	select {
 	case <-heir.arrived:
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		t.Fatal("nothing is handed over")
 	}
 	settle(t, e)

@@ -11,6 +11,9 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
+// timeout bounds the wait for anything that must happen.
+const timeout = patience
+
 // mayReceive returns rights to receive what some filters match.
 func mayReceive(t *testing.T, filters ...string) *auth.Reception {
 	r := new(auth.Reception)
@@ -48,7 +51,7 @@ func (c *client) await(n int) (payloads []string) {
 		select {
 		case <-c.wake:
 		case <-c.arrived:
-		case <-time.After(patience):
+		case <-time.After(timeout):
 			c.t.Fatalf("%s has got %d of %d messages", c.id.Client, len(payloads), n)
 		}
 	}
@@ -108,7 +111,7 @@ func testForbiddenMakesRoom(t *testing.T, s Store) {
 // awaitQueued waits until an organisation's queues have so many messages.
 func awaitQueued(t *testing.T, e engine.Engine, org string, want int64) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); stats(t, e, org).Queued != want; settle(t, e) {
+	for deadline := time.Now().Add(timeout); stats(t, e, org).Queued != want; settle(t, e) {
 		if time.Now().After(deadline) {
 			t.Fatalf("%d messages are queued, want %d", stats(t, e, org).Queued, want)
 		}

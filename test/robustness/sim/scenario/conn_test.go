@@ -53,7 +53,7 @@ func (o *org) startClients() {
 		o.startClient(p.publish)
 	}
 	for i := 2; i < 5; i++ {
-		p := &publisher{user: o.newUser(fmt.Sprint("meter", i)), qos: 1, firstTopic: i * topicsPerPublisher, patient: true}
+		p := &publisher{user: o.newUser(fmt.Sprint("meter", i)), qos: 1, firstTopic: i * topicsPerPublisher, paced: true}
 		o.startClient(p.publish)
 	}
 	o.startFleets()

@@ -57,7 +57,7 @@ type publisher struct {
 	qos        byte
 	firstTopic int
 	reuseIDs   bool // at once, so that one that the server has failed to release swallows a message
-	patient    bool // it sends no bursts, so its messages are paced, and subscribers get them before their commit
+	paced      bool // it sends no bursts, so its messages are paced, and subscribers get them before their commit
 	lastID     uint16
 	inFlight   []*message
 }
@@ -90,7 +90,7 @@ func (p *publisher) use(c *conn) {
 			continue
 		}
 		longest := pick(2*time.Millisecond, 30*time.Millisecond, 1500*time.Millisecond)
-		if p.patient {
+		if p.paced {
 			longest = 3 * time.Second
 		}
 		due = p.now() + p.pause(longest)

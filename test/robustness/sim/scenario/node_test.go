@@ -34,7 +34,7 @@ type node struct {
 	region  string // "" for a broker
 	join    []string
 	process *machine.Process
-	welcome bytes.Buffer
+	stdout  bytes.Buffer
 	failure string // its last error message
 
 	busy     bool // a fault or an operation decides whether it runs
@@ -75,7 +75,7 @@ func (n *node) start() {
 		args = append(args, "--cluster-address", n.clusterAddress())
 	}
 	status, fullDisk := -1, n.Disk.Full
-	p := n.Start(func(ctx context.Context) { status = cli.Run(ctx, append(args, n.join...), nil, &n.welcome, n) })
+	p := n.Start(func(ctx context.Context) { status = cli.Run(ctx, append(args, n.join...), nil, &n.stdout, n) })
 	n.process = p
 	go func() {
 		<-p.Exited
@@ -189,11 +189,11 @@ func (r *run) standby() []*node {
 // foundCluster sets up the cluster, as the manual says.
 func (r *run) foundCluster() {
 	first := r.addNode("main")
-	var welcome struct {
+	var initial struct {
 		LoginCode string `json:"login_code"`
 	}
-	r.must(retry(recoveryTime, func() error { return json.Unmarshal(first.welcome.Bytes(), &welcome) }))
-	r.signIn(first, welcome.LoginCode)
+	r.must(retry(recoveryTime, func() error { return json.Unmarshal(first.stdout.Bytes(), &initial) }))
+	r.signIn(first, initial.LoginCode)
 	r.must(first.cluster(nil, "init", "--groups", fmt.Sprint(r.plan.groups)))
 	r.awaitHealthy()
 
