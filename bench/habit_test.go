@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -17,9 +18,7 @@ import (
 func TestHabits(t *testing.T) {
 	testtier.Mark(t, testtier.Slow)
 	peer, err := newKeepMQ(server.Program(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	for name, measure := range map[string]string{
 		"habit-mixed":        "delivery p99, ms",
 		"habit-connecting":   "dial to PUBACK p99, ms",
@@ -32,9 +31,7 @@ func TestHabits(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			rows, err := chooseRows(name + ".")
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.OK(t, err)
 			b := &bench{peers: []Peer{peer}, devices: 60, seed: 1, period: 100 * time.Millisecond, stderr: io.Discard}
 			b.diskUse = func(string) (diskUse, error) { return diskUse{}, nil }
 			var r Result

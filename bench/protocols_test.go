@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -12,13 +13,9 @@ import (
 func feed(t *testing.T, h handler, v mqtt.Version, packet []byte) (answers []mqtt.Type) {
 	t.Helper()
 	head, body, _, err := mqtt.Frame(packet, mqtt.MaxPacketSize)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	c := &client{version: v}
-	if err := h.handle(c, head, body); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, h.handle(c, head, body))
 	for rest := c.out; len(rest) > 0; {
 		head, _, n, err := mqtt.Frame(rest, mqtt.MaxPacketSize)
 		if err != nil || n == 0 {
@@ -80,9 +77,7 @@ func TestDuplicatesFailOnlyUs(t *testing.T) {
 func TestLackingFeature(t *testing.T) {
 	b := &bench{peers: []Peer{relay{}}, rounds: 1}
 	var r Result
-	if err := withFeature(featureWebSocket, fanIn(1))(context.Background(), b, &r); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, withFeature(featureWebSocket, fanIn(1))(context.Background(), b, &r))
 	if r.Failed || len(r.Measures) > 0 || !slices.Equal(r.Notes, []string{"floor has no WebSocket"}) {
 		t.Errorf("got %+v", r)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -45,9 +46,7 @@ func movably(t *testing.T, run func(*testing.T, *movable)) {
 }
 
 func (m *movable) adopt() {
-	if err := m.b.Adopt(m.t.Context(), m.open); err != nil {
-		m.t.Fatal(err)
-	}
+	require.OK(m.t, m.b.Adopt(m.t.Context(), m.open))
 }
 
 // after checks the published wills and the persistent sessions once d has passed.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/coder/websocket"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -33,9 +34,7 @@ func TestWhoIsAskedForCertificate(t *testing.T) {
 		{"Java 17", nil, []uint16{0x1302, 0x1301}, []uint16{0, 5, 10, 11, 17, 23, 35, 13, 43, 45, 50, 51}, true},
 	} {
 		c, err := config.GetConfigForClient(&tls.ClientHelloInfo{SupportedProtos: tt.protocols, CipherSuites: tt.suites, Extensions: tt.extensions})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		asked := c.ClientAuth == tls.RequestClientCert
 		if asked != tt.asked || c.SessionTicketsDisabled == asked || c.MinVersion != tls.VersionTLS12 {
 			t.Errorf("%s: %v, no tickets: %v, from version %x", tt.client, c.ClientAuth, c.SessionTicketsDisabled, c.MinVersion)
@@ -52,9 +51,7 @@ func TestDeviceCertificateOverWebSocketAndHTTPS(t *testing.T) {
 		device := &http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}
 
 		ws, _, err := websocket.Dial(t.Context(), "wss://"+w.addr+"/mqtt", &websocket.DialOptions{HTTPClient: device, Subprotocols: []string{"mqtt"}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		c := newClient(t, websocket.NetConn(t.Context(), ws, websocket.MessageBinary), mqtt.V5)
 		c.send(&mqtt.Connect{Version: mqtt.V5, ClientID: "device", CleanStart: true})
 		if code := expect[*mqtt.Connack](c).Code; code != mqtt.Success {
@@ -63,15 +60,11 @@ func TestDeviceCertificateOverWebSocketAndHTTPS(t *testing.T) {
 		ws.CloseNow()
 
 		req, err := http.NewRequest(http.MethodPost, "https://"+w.addr+"/api/v0002/device/types/t/devices/x/events/e", strings.NewReader("1"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		req.Host = string(testOrg) + ".messaging.localhost"
 		req.Header.Set("Content-Type", "text/plain")
 		res, err := device.Do(req)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		res.Body.Close()
 		if res.StatusCode != http.StatusOK {
 			t.Errorf("HTTPS with %q: %s", protocols, res.Status)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/tcpack"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -19,9 +20,7 @@ import (
 func (w *world) directTo(t *testing.T, client, id string) Direct {
 	t.Helper()
 	name, err := topic.ParseName("cmd/pump")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	for _, c := range w.b.allConns() {
 		if c.client() == client {
 			return Direct{To: Recipient{Who: c.id.Owner, Client: client}, ID: id, Topic: name, Payload: []byte(id)}
@@ -175,7 +174,7 @@ func TestDirectInTheKernelDoesNotArriveLate(t *testing.T) {
 			m := w.directTo(t, "pump", "1")
 			m.Payload, m.Expires = make([]byte, 24<<10), time.Now().Add(time.Hour)
 			ends := w.offer(t.Context(), t, m)
-			eventually(t, "the kernel has the message", func() bool { return tcpack.Pending(c.peer.raw) && c.isFlushed() })
+			require.Eventually(t, timeout, "the kernel has the message", func() bool { return tcpack.Pending(c.peer.raw) && c.isFlushed() })
 			if end == "takeover" {
 				w.connect(mqtt.V311, "pump", nil)
 			} else {
@@ -183,7 +182,7 @@ func TestDirectInTheKernelDoesNotArriveLate(t *testing.T) {
 			}
 			ends(Unconfirmed)
 			// Reading before the reset would make room for the rest of the message.
-			eventually(t, "the device's connection is reset", func() bool { return wasReset(t, device.nc) })
+			require.Eventually(t, timeout, "the device's connection is reset", func() bool { return wasReset(t, device.nc) })
 			if p, err := device.packet(); err == nil {
 				t.Errorf("the device has received a %T", p)
 			}
@@ -195,13 +194,9 @@ func TestDirectInTheKernelDoesNotArriveLate(t *testing.T) {
 func wasReset(t *testing.T, c net.Conn) bool {
 	t.Helper()
 	raw, err := c.(*tls.Conn).NetConn().(*net.TCPConn).SyscallConn()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	var peerErr error
-	if err := raw.Control(func(fd uintptr) { _, peerErr = syscall.Getpeername(int(fd)) }); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, raw.Control(func(fd uintptr) { _, peerErr = syscall.Getpeername(int(fd)) }))
 	return errors.Is(peerErr, syscall.ENOTCONN)
 }
 

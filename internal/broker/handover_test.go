@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/nettest"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -20,9 +21,7 @@ import (
 func (w *world) relayed(p *mqtt.Connect, ref auth.Ref) *client {
 	body, err := rpc.Marshal(handover{Client: p.ClientID, Connect: p.Append(nil, p.Version), Ref: ref, WebSocket: true,
 		Remote: netip.MustParseAddrPort("192.0.2.1:1"), Certificate: w.pki.issue("abc123/u", time.Hour).Certificate[0]})
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	require.OK(w.t, err)
 	near, far := nettest.Pipe()
 	go w.b.ServeHandover(far)
 	if _, err := near.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(body))), body...)); err != nil {

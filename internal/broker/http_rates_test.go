@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/broker/admission"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -43,20 +44,14 @@ func (w *world) proxy(t *testing.T, names ...string) *proxy {
 func (p *proxy) post(name, token string, want int) {
 	p.t.Helper()
 	r, err := http.NewRequest(http.MethodPost, "https://x/api/v0002/application/types/t/devices/"+name+"/events/e", strings.NewReader("{}"))
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	require.OK(p.t, err)
 	r.Header.Set("Content-Type", "application/json")
 	if token != "" {
 		r.SetBasicAuth("a-abc123-"+name, token)
 	}
-	if err := r.Write(p.nc); err != nil {
-		p.t.Fatal(err)
-	}
+	require.OK(p.t, r.Write(p.nc))
 	res, err := http.ReadResponse(p.answers, r)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	require.OK(p.t, err)
 	defer res.Body.Close()
 	body, _ := io.ReadAll(res.Body)
 	if res.StatusCode != want {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt"
@@ -90,7 +91,7 @@ func TestRevocationOvertakesASweep(t *testing.T) {
 		t.Error("the revocation waited for the whole fleet")
 	}
 	close(gone)
-	eventually(t, "the sweep is over", func() bool { w.b.countChange(); return len(w.b.sweeps) == 0 })
+	require.Eventually(t, timeout, "the sweep is over", func() bool { w.b.countChange(); return len(w.b.sweeps) == 0 })
 	for _, c := range fleet {
 		c.ping()
 	}
@@ -99,7 +100,7 @@ func TestRevocationOvertakesASweep(t *testing.T) {
 func TestRevokedCrowdIsCleanedUp(t *testing.T) {
 	w := start(t, nil)
 	fleet := w.fleet(3)
-	eventually(t, "they are polled", func() bool { return w.polled() == len(fleet) })
+	require.Eventually(t, timeout, "they are polled", func() bool { return w.polled() == len(fleet) })
 	w.b.revocations.Take(60*promptRevocations, promptRevocations, quota.Now(), time.Hour) // as after thousands
 	w.dir.set(testOrg, "u", disable)
 	for _, c := range fleet {
@@ -107,7 +108,7 @@ func TestRevokedCrowdIsCleanedUp(t *testing.T) {
 			t.Errorf("code %v", code)
 		}
 	}
-	eventually(t, "nothing is left of them", func() bool { return w.b.Snapshot().Open == 0 })
+	require.Eventually(t, timeout, "nothing is left of them", func() bool { return w.b.Snapshot().Open == 0 })
 }
 
 // countedRenewals counts the questions about single clients.
@@ -130,9 +131,7 @@ func TestDisabledOrgTakesOneQuestion(t *testing.T) {
 	var logins []*mqtt.Connect
 	for i := range renewBatch + 1 {
 		d, token, err := s.reg.Devices.CreateDevice(t.Context(), s.admin, records.Device{Org: s.org, Type: "t", ID: fmt.Sprint(i)})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		logins = append(logins, hello(mqtt.V5, s.clientID(d.ID), func(p *mqtt.Connect) {
 			p.Username, p.Password = mqtt.Some("use-token-auth"), mqtt.Credential(token.Reveal())
 		}))
@@ -146,9 +145,7 @@ func TestDisabledOrgTakesOneQuestion(t *testing.T) {
 	if w.b.endIfOrgRefused(s.org, w.b.allConns()) {
 		t.Fatal("an enabled organisation was disconnected")
 	}
-	if err := s.reg.Orgs.SetOrgDisabled(t.Context(), s.admin, s.org, true); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, s.reg.Orgs.SetOrgDisabled(t.Context(), s.admin, s.org, true))
 	for _, c := range fleet {
 		if code := c.closed(); code != mqtt.NotAuthorized {
 			t.Errorf("code %v", code)

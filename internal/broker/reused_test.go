@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
@@ -28,7 +29,7 @@ func TestStoredMessagesWithoutATimePredateAReuse(t *testing.T) {
 	c := w.connectAfterReuse(time.Now())
 	c.sub("#", 1)
 	p.publish(reusedTopic, "queued")
-	eventually(t, "both are counted", func() bool { return w.b.Snapshot().DroppedDenied == 2 })
+	require.Eventually(t, timeout, "both are counted", func() bool { return w.b.Snapshot().DroppedDenied == 2 })
 	p.send(pub(reusedTopic, "live", 0, 0))
 	c.receive(reusedTopic, "live")
 	const another = "iot-2/type/t/id/e/evt/e/fmt/json"
@@ -42,7 +43,7 @@ func TestWithheldFromASharedSubscriptionIsCounted(t *testing.T) {
 	c := w.connectAfterReuse(time.Now().Add(time.Hour))
 	c.sub("$share/g/#", 1)
 	w.connect(mqtt.V5, "p", nil).publish(reusedTopic, "old")
-	eventually(t, "it is counted", func() bool { return w.b.Snapshot().DroppedDenied == 1 })
+	require.Eventually(t, timeout, "it is counted", func() bool { return w.b.Snapshot().DroppedDenied == 1 })
 	c.ping()
 }
 

@@ -3,6 +3,7 @@ package broker
 import (
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 )
@@ -39,9 +40,7 @@ func TestStaleIdentifiersSwallowNothing(t *testing.T) {
 
 func acceptRollback(t *testing.T, w *world) {
 	t.Helper()
-	if err := w.eng.(*partition.Local).Store.AcceptRollback(t.Context(), "20270104T093012Z"); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, w.eng.(*partition.Local).Store.AcceptRollback(t.Context(), "20270104T093012Z"))
 }
 
 // An operator has left accept_rollback in the configuration.

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/eventschema"
@@ -122,7 +123,7 @@ func TestInvalidWill(t *testing.T) {
 		}).cut()
 	}
 	leave("{}")
-	eventually(t, "the owner is told", func() bool { return len(w.b.cfg.Refusals.List(string(testOrg))) == 1 })
+	require.Eventually(t, timeout, "the owner is told", func() bool { return len(w.b.cfg.Refusals.List(string(testOrg))) == 1 })
 	leave(`{"n":1}`)
 	sub.receive(refusingTopic, `{"n":1}`)
 }

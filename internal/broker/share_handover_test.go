@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -55,7 +56,7 @@ func TestStalledMemberGetsNoQoS0(t *testing.T) {
 	w.worker("u", 0, 10).small()
 	p := w.connect(mqtt.V5, "p", nil)
 	large := strings.Repeat("x", 100_000)
-	eventually(t, "the engine knows that the member is stalled", func() bool {
+	require.Eventually(t, timeout, "the engine knows that the member is stalled", func() bool {
 		p.publish("jobs", large)
 		for _, c := range w.b.allConns() {
 			c.turn.Lock()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/nettest"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/cluster/sessionlink"
 	"github.com/keepmq/keepmq/internal/mqtt"
@@ -56,9 +57,7 @@ func sharingThrough(t *testing.T, layer func(engine.Store) *partition.Engine, ru
 		host, err = sessionlink.NewHost(t.Context(), sessionlink.HostConfig{
 			Store: store, Wills: nodes[0].b.Wills(), Running: func(uint64) bool { return true }, Leading: func() bool { return true }, Log: log,
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		close(hosted)
 		synctest.Wait()
 		run(t, nodes[0], nodes[1])

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
@@ -46,9 +47,7 @@ func (w *world) openRaw(nc net.Conn, early []byte) (*client, *rawSocket) {
 	c.raw(append([]byte(upgradeRequest), early...))
 	_ = nc.SetReadDeadline(time.Now().Add(timeout))
 	answer, err := http.ReadResponse(s.in, nil)
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	require.OK(w.t, err)
 	answer.Body.Close()
 	if answer.StatusCode != http.StatusSwitchingProtocols {
 		w.t.Fatal(answer.Status)
@@ -64,7 +63,7 @@ func (w *world) connectRaw(nc net.Conn, f func(*mqtt.Connect)) (*client, *rawSoc
 	if ack := expect[*mqtt.Connack](c); ack.Code != mqtt.Success {
 		w.t.Fatal(ack.Code)
 	}
-	eventually(w.t, "all are polled", func() bool { return w.polled() == int(w.b.Snapshot().Connected) })
+	require.Eventually(w.t, timeout, "all are polled", func() bool { return w.polled() == int(w.b.Snapshot().Connected) })
 	return c, s
 }
 
@@ -201,7 +200,7 @@ func TestWebSocketPongs(t *testing.T) {
 	s.awaitPong(t, "early")
 	c.raw(framed(hello(mqtt.V5, "ws", nil)))
 	expect[*mqtt.Connack](c)
-	eventually(t, "it is polled", func() bool { return w.polled() == 1 })
+	require.Eventually(t, timeout, "it is polled", func() bool { return w.polled() == 1 })
 	c.raw(slices.Concat(pingFrame("1"), masked(frameFinal|framePong, []byte("unasked")), pingFrame(""), pingFrame("3")))
 	s.awaitPong(t, "3")
 	if want := []string{"early", "1", "", "3"}; !slices.Equal(s.pongs, want) {
@@ -227,9 +226,7 @@ func onSocket(t *testing.T, c *conn, f func(fd int) error) {
 	t.Helper()
 	var failure error
 	err := c.wire.Control(func(fd uintptr) { failure = f(int(fd)) })
-	if err := errors.Join(err, failure); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, errors.Join(err, failure))
 }
 
 func setSendBuffer(t *testing.T, c *conn, size int) {
@@ -264,7 +261,7 @@ func TestWebSocketSlowReader(t *testing.T) {
 	other := w.connect(mqtt.V5, "other", nil)
 	other.sub("marker", 0)
 	server, ws := w.webSocketConn()
-	eventually(t, "both clients are polled", func() bool { return w.polled() == 2 })
+	require.Eventually(t, timeout, "both clients are polled", func() bool { return w.polled() == 2 })
 
 	// A buffer whose size is set does not grow, so the socket stays full until the client reads.
 	setSendBuffer(t, server, 4<<10)
@@ -273,7 +270,7 @@ func TestWebSocketSlowReader(t *testing.T) {
 	for i := range sent {
 		other.publish("a", payload(i))
 	}
-	eventually(t, "the socket fills", func() bool { return waitsForFullSocket(t, server) })
+	require.Eventually(t, timeout, "the socket fills", func() bool { return waitsForFullSocket(t, server) })
 	pings := bytes.Repeat(pingFrame(strings.Repeat("p", 125)), 100)
 	c.raw(slices.Concat(pings, pingFrame("last"), framed(pub("marker", "", 0, 0))))
 	other.receive("marker", "")
@@ -283,7 +280,7 @@ func TestWebSocketSlowReader(t *testing.T) {
 	if waiting > maxPongs+127 {
 		t.Errorf("%d bytes of Pongs wait", waiting)
 	}
-	eventually(t, "the socket is still full", func() bool { return waitsForFullSocket(t, server) })
+	require.Eventually(t, timeout, "the socket is still full", func() bool { return waitsForFullSocket(t, server) })
 	setSendBuffer(t, server, 128<<10)
 	for i := range sent {
 		p := expect[*mqtt.Publish](c)
@@ -328,7 +325,7 @@ func TestWebSocketEnds(t *testing.T) {
 			if tt.will {
 				witness.receive("will", "gone")
 			}
-			eventually(t, "it is gone", func() bool { return w.b.door.Counts().Open == 1 })
+			require.Eventually(t, timeout, "it is gone", func() bool { return w.b.door.Counts().Open == 1 })
 			witness.ping()
 		})
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
@@ -33,9 +34,7 @@ func TestRefusedConnectLeavesTheEarlierWill(t *testing.T) {
 		return divided
 	}
 	sharingThrough(t, layer, func(t *testing.T, _, other *world) {
-		if err := divided.Repartition(t.Context(), testOrg, 4, "site/{key}/#"); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, divided.Repartition(t.Context(), testOrg, 4, "site/{key}/#"))
 		watcher := other.connect(mqtt.V5, "watcher", nil)
 		watcher.sub("will", 0)
 		device := other.connect(mqtt.V5, "c", willed(10))

@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/device/csvimport"
 )
 
@@ -102,9 +103,7 @@ func (s *importServer) start(t *testing.T) {
 	t.Cleanup(server.Close)
 	dir := t.TempDir()
 	ca := filepath.Join(dir, "ca.pem")
-	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
 	t.Setenv("KEEPMQ_CONFIG_DIR", dir)
 	t.Setenv("KEEPMQ_SERVER", server.URL)
 	t.Setenv("KEEPMQ_CA", ca)
@@ -118,9 +117,7 @@ func runImport(ctx context.Context, t *testing.T, out io.Writer, n int, descript
 		list = fmt.Appendf(list, "pump,p-%d,%s\n", i, description)
 	}
 	file := filepath.Join(t.TempDir(), "devices.csv")
-	if err := os.WriteFile(file, list, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, os.WriteFile(file, list, 0o600))
 	var stderr bytes.Buffer
 	code := Run(ctx, append([]string{"device", "import", file, "--key", "a-org123-key"}, flags...), nil, out, &stderr)
 	return code, stderr.String()
@@ -130,9 +127,7 @@ func runImport(ctx context.Context, t *testing.T, out io.Writer, n int, descript
 func (s *importServer) wantTokens(t *testing.T, output []byte) []importedDevice {
 	t.Helper()
 	var printed struct{ Items []importedDevice }
-	if err := json.Unmarshal(output, &printed); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, json.Unmarshal(output, &printed))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(printed.Items) != len(s.tokens) {

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // handBuilt names the functions that make a request without a generated method, and says why.
@@ -27,17 +29,13 @@ var handBuilt = map[string]string{
 func inspectFunctions(t *testing.T, visit func(where string, n ast.Node)) {
 	t.Helper()
 	names, err := filepath.Glob("*.go")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	for _, name := range names {
 		if strings.HasSuffix(name, "_test.go") {
 			continue
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		for _, declaration := range file.Decls {
 			where := name
 			if function, ok := declaration.(*ast.FuncDecl); ok {
@@ -94,9 +92,7 @@ func TestExplicitFieldsExist(t *testing.T) {
 	var generated string
 	for _, name := range []string{"types.go", "operations.go"} {
 		text, err := os.ReadFile(filepath.Join("../../client", name))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		generated += string(text)
 	}
 	inspectFunctions(t, func(where string, n ast.Node) {

@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // runOffline runs a command that must end before it needs a server.
@@ -137,9 +139,7 @@ func TestEveryEmptyChoiceIsRefused(t *testing.T) {
 func TestReleasedSpellingsRemain(t *testing.T) {
 	t.Parallel()
 	released, err := os.ReadFile("testdata/released-commands")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	program := root(&env{})
 	for line := range strings.Lines(string(released)) {
 		c := program

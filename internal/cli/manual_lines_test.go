@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 var (
@@ -42,15 +44,11 @@ func TestManualNamesRealCommands(t *testing.T) {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	checked := 0
 	for _, page := range pages {
 		text, err := os.ReadFile(page)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		for _, code := range codeIn(string(text)) {
 			for _, m := range invocation.FindAllStringSubmatch(code, -1) {
 				checked++

@@ -4,6 +4,8 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestCommandsThatNeedLinux(t *testing.T) {
@@ -17,9 +19,7 @@ func TestCommandsThatNeedLinux(t *testing.T) {
 		"edge discover --device d": false, "edge check": false, "edge list": false, "login": false, "device list": false,
 	} {
 		c, flags, err := root(newEnv(nil, io.Discard, io.Discard)).Find(strings.Fields(line))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		if err := c.ParseFlags(flags); err != nil || c.Flags().NArg() > 0 {
 			t.Fatalf("%s is no command: %v", line, err)
 		}

@@ -10,6 +10,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // runAgainst runs a command against a server that always gives one answer. It returns
@@ -30,9 +32,7 @@ func runAgainst(t *testing.T, command string, status int, answer string) (sent, 
 	t.Setenv("KEEPMQ_SERVER", server.URL)
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 	login := saved{Server: server.URL, CA: string(ca), Token: "token", Org: "abc123"}
-	if err := newEnv(nil, &out, &out).save(login); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, newEnv(nil, &out, &out).save(login))
 	Run(t.Context(), strings.Fields(command), strings.NewReader(""), &out, &out)
 	server.Close() // it waits for the handlers
 	return requests.String(), out.String()
@@ -41,9 +41,7 @@ func runAgainst(t *testing.T, command string, status int, answer string) (sent, 
 func TestRequestsKeepWhatTheClientOmits(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for name, text := range map[string]string{"bundle": `{"misspelt": 1}`, "checkpoint": "origin\n5\nhash\n"} {
-		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, os.WriteFile(name, []byte(text), 0o600))
 	}
 	for _, c := range []struct{ command, want string }{
 		{"app list --limit 0", "limit=0"},

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
@@ -17,7 +18,7 @@ import (
 func brokerSeeds(t *testing.T, shared string, addresses ...string) *Seeds {
 	t.Helper()
 	seeds, err := NewBrokerSeeds(addresses, secret.New(shared))
-	must(t, err)
+	require.OK(t, err)
 	return seeds
 }
 
@@ -33,7 +34,7 @@ func TestInvitedBrokerGetsOnlyItsServices(t *testing.T) {
 	t.Parallel()
 	store, dir, ctx := foundForBrokers(t), t.TempDir(), t.Context()
 	address, code, err := store.client.InviteBroker(ctx)
-	must(t, err)
+	require.OK(t, err)
 	join := func(dir, code string) error {
 		return Join(ctx, dir, address, secret.New(code), Newcomer{Address: "front:8883", Store: "sqlite"}, func([]byte) error {
 			t.Error("a broker got the master key")
@@ -42,7 +43,7 @@ func TestInvitedBrokerGetsOnlyItsServices(t *testing.T) {
 	}
 	asStore := strings.TrimPrefix(code.Reveal(), brokerCodePrefix)
 	refused(t, join(dir, asStore), "wrong, used or")
-	must(t, join(dir, code.Reveal()))
+	require.OK(t, join(dir, code.Reveal()))
 	refused(t, join(dir, asStore), "wrong, used or")
 	refused(t, join(t.TempDir(), code.Reveal()), "wrong, used or")
 
@@ -61,7 +62,7 @@ func TestInvitedBrokerGetsOnlyItsServices(t *testing.T) {
 		t.Errorf("the broker's status is %+v, %v", s, err)
 	}
 
-	must(t, store.client.Remove(ctx, "front:8883"))
+	require.OK(t, store.client.Remove(ctx, "front:8883"))
 	<-broker.life.Done()
 	refused(t, broker.stop(), "was removed")
 	refused(t, join(dir, code.Reveal()), "was removed")
@@ -107,7 +108,7 @@ func TestBrokersWithTheSecretComeAndGo(t *testing.T) {
 		t.Errorf("the forgotten broker ends with %v", err)
 	}
 
-	must(t, start().stop())
+	require.OK(t, start().stop())
 	store.awaitStatus(t, "the broker has left", func(s health.Cluster) bool { return len(s.Brokers) == 0 })
 	if removed := store.roster.get().Removed; len(removed) > 0 {
 		t.Errorf("the roster keeps %v", removed)

@@ -10,15 +10,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 )
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func refused(t *testing.T, err error, want string) {
 	t.Helper()
@@ -32,7 +26,7 @@ func TestOnlyInvitedNodesGetIn(t *testing.T) {
 	client := c.client
 	ctx := t.Context()
 	address, code, err := client.Invite(ctx)
-	must(t, err)
+	require.OK(t, err)
 	join := func(dir, code string, n Newcomer) error {
 		var got []byte
 		err := Join(ctx, dir, address, secret.New(code), n, func(b []byte) error { got = b; return nil })
@@ -42,7 +36,7 @@ func TestOnlyInvitedNodesGetIn(t *testing.T) {
 		return err
 	}
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	require.OK(t, err)
 	defer silent.Close()
 	dir, good, n := t.TempDir(), code.Reveal(), Newcomer{Address: silent.Addr().String(), Store: "sqlite"}
 	refused(t, join(dir, good[1:], n), "80 letters")
@@ -51,7 +45,7 @@ func TestOnlyInvitedNodesGetIn(t *testing.T) {
 	refused(t, join(dir, good, Newcomer{Address: n.Address, Store: "postgres"}), "store.driver")
 	refused(t, join(dir, good, Newcomer{Address: address, Store: "sqlite"}), "has this address")
 	self, err := readKey(dir)
-	must(t, err)
+	require.OK(t, err)
 	everyService := func(want string) {
 		for _, service := range []string{serviceRaft, serviceSnapshot, serviceNode, serviceAdmin, serviceRelay, "echo"} {
 			_, err := dial(ctx, self, client.node, hello{Service: service})
@@ -60,17 +54,17 @@ func TestOnlyInvitedNodesGetIn(t *testing.T) {
 	}
 	everyService("not a member")
 
-	must(t, join(dir, " "+strings.ToUpper(good)+"\r\n", n))
-	must(t, join(dir, good, n)) // as after a lost answer
+	require.OK(t, join(dir, " "+strings.ToUpper(good)+"\r\n", n))
+	require.OK(t, join(dir, good, n)) // as after a lost answer
 	refused(t, join(t.TempDir(), good, n), "wrong, used or")
 
 	refused(t, client.Remove(ctx, "1"), "no majority")
 	refused(t, client.Remove(ctx, "9"), "there is no node")
-	must(t, client.Remove(ctx, n.Address))
+	require.OK(t, client.Remove(ctx, n.Address))
 	everyService("was removed")
 
 	_, code, err = client.Invite(ctx)
-	must(t, errors.Join(err, c.leader(Control).edit(func(r *roster) error { r.Invites[0].Expires = time.Now(); return nil })))
+	require.OK(t, errors.Join(err, c.leader(Control).edit(func(r *roster) error { r.Invites[0].Expires = time.Now(); return nil })))
 	refused(t, join(t.TempDir(), code.Reveal(), n), "over an hour old")
 }
 
@@ -78,7 +72,7 @@ func TestLinkEndsWithItsLeader(t *testing.T) {
 	c := found(t)
 	for range 2 {
 		nc, err := c.Dial(t.Context(), 1, "echo")
-		must(t, err)
+		require.OK(t, err)
 		if got, err := exchange[int](nc, 7); err != nil || got != 7 {
 			t.Fatalf("got %d, %v", got, err)
 		}
@@ -89,7 +83,7 @@ func TestLinkEndsWithItsLeader(t *testing.T) {
 
 func FuzzDecoders(f *testing.F) {
 	var b bytes.Buffer
-	must(f, writeValue(&b, hello{Protocol: protocol, Service: serviceJoin}))
+	require.OK(f, writeValue(&b, hello{Protocol: protocol, Service: serviceJoin}))
 	f.Add(b.Bytes())
 	f.Add((&roster{Groups: 1, Members: []member{{ID: 1, Key: make([]byte, 32)}}}).encode())
 	f.Add(bytes.Repeat([]byte("a"), 80))

@@ -6,7 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/replica"
 )
 
@@ -31,7 +33,7 @@ func putFile(t *testing.T, nodes []*testNode, name, content string) error {
 func (n *testNode) files(t *testing.T) []string {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join(groupDir(n.dir, Control), "state-*", replica.FilesFolder, "org", "*"))
-	must(t, err)
+	require.OK(t, err)
 	return paths
 }
 
@@ -41,19 +43,19 @@ func TestFilesAreCopiedBesideTheLog(t *testing.T) {
 	leader, followers := without(nodes, nodes[0].leaderOf(t, Control))
 	large := strings.Repeat("firmware", 1<<18)
 	before := leader.localStatus(Control).Written
-	must(t, followers[0].stop())
-	must(t, putFile(t, nodes, "org/large", large))
-	must(t, putFile(t, nodes, "org/replaced", "first"))
-	must(t, putFile(t, nodes, "org/replaced", "second"))
-	must(t, putFile(t, nodes, "org/removed", "gone"))
-	must(t, changeFiles(t, nodes, func(w replica.FileWriter) error { return w.Remove("org/removed") }))
+	require.OK(t, followers[0].stop())
+	require.OK(t, putFile(t, nodes, "org/large", large))
+	require.OK(t, putFile(t, nodes, "org/replaced", "first"))
+	require.OK(t, putFile(t, nodes, "org/replaced", "second"))
+	require.OK(t, putFile(t, nodes, "org/removed", "gone"))
+	require.OK(t, changeFiles(t, nodes, func(w replica.FileWriter) error { return w.Remove("org/removed") }))
 	if logged := leader.localStatus(Control).Written - before; logged > int64(len(large))/100 {
 		t.Errorf("the log took %d bytes", logged)
 	}
 
 	// A follower applies changes after their commit, and needs its staged files until then.
 	committed := leader.localStatus(Control).Commit
-	await(t, "the follower has applied the changes", func() error {
+	require.EventuallyOK(t, time.Minute, "the follower has applied the changes", func() error {
 		if applied := followers[1].localStatus(Control).Applied; applied < committed {
 			return fmt.Errorf("it has %d of %d", applied, committed)
 		}
@@ -62,10 +64,10 @@ func TestFilesAreCopiedBesideTheLog(t *testing.T) {
 
 	// With one node down and one that cannot write, there is no majority for a file.
 	stage := string(followers[1].stage())
-	must(t, os.RemoveAll(stage))
-	must(t, os.WriteFile(stage, nil, 0o600))
+	require.OK(t, os.RemoveAll(stage))
+	require.OK(t, os.WriteFile(stage, nil, 0o600))
 	refused(t, putFile(t, nodes, "org/refused", "x"), "too few nodes")
-	must(t, os.Remove(stage))
+	require.OK(t, os.Remove(stage))
 
 	back := followers[0].restart(t)
 	nodes = []*testNode{leader, followers[1], back}
@@ -76,7 +78,7 @@ func TestFilesAreCopiedBesideTheLog(t *testing.T) {
 		t.Fatalf("the node that was away has %v", paths)
 	}
 
-	must(t, os.WriteFile(paths[0], []byte("rotten"), 0o600))
+	require.OK(t, os.WriteFile(paths[0], []byte("rotten"), 0o600))
 	awaitRepair(t, nodes, Control, back.ID())
 	if content, err := os.ReadFile(back.files(t)[0]); string(content) != large {
 		t.Errorf("after the repair: %d bytes, %v", len(content), err)

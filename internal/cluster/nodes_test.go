@@ -14,6 +14,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 )
 
@@ -28,7 +29,7 @@ type testNode struct {
 func listen(t *testing.T) net.Listener {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	require.OK(t, err)
 	return ln
 }
 
@@ -70,7 +71,7 @@ func runNode(t *testing.T, dir string, ln net.Listener, options ...func(*Config)
 		set(&cfg)
 	}
 	c, err := Open(cfg)
-	must(t, err)
+	require.OK(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- c.Run(ctx, tls.NewListener(ln, c.TLS())) }()
@@ -80,7 +81,7 @@ func runNode(t *testing.T, dir string, ln net.Listener, options ...func(*Config)
 		return <-ended
 	})
 	t.Cleanup(func() { _ = n.stop() })
-	await(t, "the node answers commands", func() (err error) {
+	require.EventuallyOK(t, time.Minute, "the node answers commands", func() (err error) {
 		n.client, err = Connect(t.Context(), dir)
 		return err
 	})
@@ -92,7 +93,7 @@ func runNode(t *testing.T, dir string, ln net.Listener, options ...func(*Config)
 func found(t *testing.T) *testNode {
 	t.Helper()
 	ln, dir := listen(t), t.TempDir()
-	must(t, Found(dir, Newcomer{Address: ln.Addr().String(), Store: "sqlite"}, 1, func(Kind, int, string) error { return nil }))
+	require.OK(t, Found(dir, Newcomer{Address: ln.Addr().String(), Store: "sqlite"}, 1, func(Kind, int, string) error { return nil }))
 	n := runNode(t, dir, ln)
 	n.leaderOf(t, Control)
 	return n
@@ -104,10 +105,10 @@ func threeNodes(t *testing.T) []*testNode {
 	nodes := []*testNode{found(t)}
 	for range 2 {
 		address, code, err := nodes[0].client.Invite(t.Context())
-		must(t, err)
+		require.OK(t, err)
 		ln, dir := listen(t), t.TempDir()
 		newcomer := Newcomer{Address: ln.Addr().String(), Store: "sqlite"}
-		must(t, Join(t.Context(), dir, address, code, newcomer, func([]byte) error { return nil }))
+		require.OK(t, Join(t.Context(), dir, address, code, newcomer, func([]byte) error { return nil }))
 		nodes = append(nodes, runNode(t, dir, ln))
 		for _, n := range nodes {
 			n.awaitMembers(t, len(nodes))
@@ -116,22 +117,10 @@ func threeNodes(t *testing.T) []*testNode {
 	return nodes
 }
 
-// await repeats try until it succeeds.
-func await(t *testing.T, what string, try func() error) {
-	t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for err := try(); err != nil; err = try() {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: %v", what, err)
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
-}
-
 // awaitMembers waits until n sees that many nodes, all of them up.
 func (n *testNode) awaitMembers(t *testing.T, count int) {
 	t.Helper()
-	await(t, "all nodes are up", func() error {
+	require.EventuallyOK(t, time.Minute, "all nodes are up", func() error {
 		nodes := n.Status().Nodes
 		if len(nodes) != count || slices.ContainsFunc(nodes, func(x health.Node) bool { return x.State != health.Up }) {
 			return fmt.Errorf("node %d sees %+v", n.ID(), nodes)
@@ -143,7 +132,7 @@ func (n *testNode) awaitMembers(t *testing.T, count int) {
 // leaderOf returns the ID of the node that answers when n dials a group.
 func (n *testNode) leaderOf(t *testing.T, group int) (id uint64) {
 	t.Helper()
-	await(t, "the group has a leader", func() error {
+	require.EventuallyOK(t, time.Minute, "the group has a leader", func() error {
 		nc, err := n.Dial(t.Context(), group, "name")
 		if err != nil {
 			return err
@@ -165,7 +154,7 @@ func TestMajorityServesAndMinorityRefuses(t *testing.T) {
 	t.Parallel()
 	nodes := threeNodes(t)
 	first, others := without(nodes, nodes[2].leaderOf(t, 1))
-	must(t, first.stop())
+	require.OK(t, first.stop())
 	for _, n := range others {
 		for group := range 2 {
 			if n.leaderOf(t, group) == first.ID() {
@@ -175,8 +164,8 @@ func TestMajorityServesAndMinorityRefuses(t *testing.T) {
 	}
 
 	last := others[0]
-	must(t, others[1].stop())
-	await(t, "the last node knows that it is alone", func() error {
+	require.OK(t, others[1].stop())
+	require.EventuallyOK(t, time.Minute, "the last node knows that it is alone", func() error {
 		if last.minority() == nil || last.leader(Control) != nil || last.leader(1) != nil {
 			return fmt.Errorf("its problems are %+v", last.Status().Problems)
 		}
@@ -188,8 +177,8 @@ func TestMajorityServesAndMinorityRefuses(t *testing.T) {
 	refused(t, err, "no majority")
 
 	// The operator declares the others lost.
-	must(t, last.stop())
-	must(t, Recover(last.dir))
+	require.OK(t, last.stop())
+	require.OK(t, Recover(last.dir))
 	alone := runNode(t, last.dir, listen(t))
 	alone.awaitMembers(t, 1)
 	if id := alone.leaderOf(t, 1); id != last.ID() {
@@ -201,7 +190,7 @@ func TestRemovedLeaderHandsOverAndStaysOut(t *testing.T) {
 	t.Parallel()
 	nodes := threeNodes(t)
 	leaving, others := without(nodes, nodes[0].leaderOf(t, Control))
-	must(t, others[0].client.Remove(t.Context(), leaving.Address()))
+	require.OK(t, others[0].client.Remove(t.Context(), leaving.Address()))
 	for _, n := range others {
 		n.awaitMembers(t, 2)
 		if n.leaderOf(t, Control) == leaving.ID() {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/cluster/replica"
 )
@@ -18,7 +19,7 @@ import (
 func (n *testNode) invite(t *testing.T, options ...func(*Config)) *testNode {
 	t.Helper()
 	ln, dir := listen(t), t.TempDir()
-	await(t, "a node joins", func() error {
+	require.EventuallyOK(t, time.Minute, "a node joins", func() error {
 		address, code, err := n.client.Invite(t.Context())
 		if err != nil {
 			return err
@@ -39,7 +40,7 @@ func withZone(zone string) func(*Config) { return func(c *Config) { c.Zone = zon
 
 func (n *testNode) awaitStatus(t *testing.T, what string, check func(health.Cluster) bool) (s health.Cluster) {
 	t.Helper()
-	await(t, what, func() error {
+	require.EventuallyOK(t, time.Minute, what, func() error {
 		if s = n.Status(); !check(s) {
 			return fmt.Errorf("node %d sees %+v", n.ID(), s)
 		}
@@ -59,7 +60,7 @@ func awaitHealthy(t *testing.T, nodes []*testNode) (s health.Cluster) {
 // asLeader repeats fn with the leader of a group until it succeeds. The leader does not stop meanwhile.
 func asLeader(t *testing.T, nodes []*testNode, group int, fn func(*Leader) error) {
 	t.Helper()
-	await(t, "the leader does its work", func() error {
+	require.EventuallyOK(t, time.Minute, "the leader does its work", func() error {
 		for _, n := range nodes {
 			n.mu.Lock()
 			l := n.leading[group]
@@ -80,7 +81,7 @@ func put(t *testing.T, nodes []*testNode, group int, key string) {
 	asLeader(t, nodes, group, func(l *Leader) error {
 		w := replica.WriteKV(l.Leader)
 		b := w.DB().NewBatch()
-		must(t, b.Set([]byte(key), nil, nil))
+		require.OK(t, b.Set([]byte(key), nil, nil))
 		return w.Commit(b)
 	})
 }
@@ -90,8 +91,8 @@ func expectKeys(t *testing.T, nodes []*testNode, group int, keys ...string) {
 	asLeader(t, nodes, group, func(l *Leader) error {
 		for _, key := range keys {
 			_, closer, err := replica.WriteKV(l.Leader).DB().Get([]byte(key))
-			must(t, err)
-			must(t, closer.Close())
+			require.OK(t, err)
+			require.OK(t, closer.Close())
 		}
 		return nil
 	})
@@ -121,7 +122,7 @@ func TestNineNodesInThreeZones(t *testing.T) {
 		}
 	}
 	for _, n := range nodes {
-		await(t, "only assigned replicas stay on disk", func() error {
+		require.EventuallyOK(t, time.Minute, "only assigned replicas stay on disk", func() error {
 			folders, err := filepath.Glob(filepath.Join(n.dir, "[0-9]"))
 			if len(folders) != len(n.roster.get().groupsOn(n.ID())) {
 				return fmt.Errorf("there are %v", folders)
@@ -131,7 +132,7 @@ func TestNineNodesInThreeZones(t *testing.T) {
 	}
 
 	for _, n := range nodes[:3] { // a whole zone
-		must(t, n.stop())
+		require.OK(t, n.stop())
 	}
 	for _, n := range nodes[3:] {
 		for group := range 3 {
@@ -150,10 +151,10 @@ func TestAbsentNodeIsReplacedAndComesBack(t *testing.T) {
 	_, err := nodes[0].client.Set(t.Context(), Settings{Replicas: 4})
 	refused(t, err, "must be 3 or 5")
 	_, err = nodes[0].client.Set(t.Context(), Settings{ReplaceAfter: time.Second})
-	must(t, err)
+	require.OK(t, err)
 
 	absent, others := without(nodes, nodes[0].leaderOf(t, 1))
-	must(t, absent.stop())
+	require.OK(t, absent.stop())
 	others[0].awaitStatus(t, "the others have all groups", func(s health.Cluster) bool {
 		return !slices.ContainsFunc(s.Groups, func(g health.Group) bool { return len(g.Nodes) != 3 || len(g.Replicas) != 3 })
 	})
@@ -161,7 +162,7 @@ func TestAbsentNodeIsReplacedAndComesBack(t *testing.T) {
 
 	// It still has its old replicas, and gets new ones of the same groups.
 	nodes = []*testNode{absent.restart(t), others[0], others[1]}
-	must(t, others[0].client.Remove(t.Context(), others[2].Address()))
+	require.OK(t, others[0].client.Remove(t.Context(), others[2].Address()))
 	awaitHealthy(t, nodes)
 	nodes[0].awaitEqual(t, 1)
 	expectKeys(t, nodes, 1, "before", "meanwhile")
@@ -183,7 +184,7 @@ func TestRecoveryWithoutLostNodes(t *testing.T) {
 				if len(lost) < 2 && slices.Contains(s.Groups[Control].Nodes, id) {
 					var gone *testNode
 					gone, nodes = without(nodes, id)
-					must(t, gone.stop())
+					require.OK(t, gone.stop())
 					lost = append(lost, fmt.Sprint(id))
 				}
 			}
@@ -197,7 +198,7 @@ func TestRecoveryWithoutLostNodes(t *testing.T) {
 			for _, n := range nodes {
 				n.awaitStatus(t, "the group has no majority", func(s health.Cluster) bool { return s.Groups[1].LacksMajority() })
 			}
-			await(t, "a removal is refused", func() error {
+			require.EventuallyOK(t, time.Minute, "a removal is refused", func() error {
 				if err := left.client.Remove(t.Context(), lost[0]); !strings.Contains(errs.Message(err), "no majority") {
 					return fmt.Errorf("got %w", err)
 				}
@@ -205,7 +206,7 @@ func TestRecoveryWithoutLostNodes(t *testing.T) {
 			})
 			left.awaitRefusedRecovery(t, "is running", fmt.Sprint(left.ID()))
 			left.awaitRefusedRecovery(t, "is unreachable too", lost[0])
-			await(t, "the recovery begins", func() error {
+			require.EventuallyOK(t, time.Minute, "the recovery begins", func() error {
 				_, err := left.client.RecoverWithout(t.Context(), lost)
 				return err
 			})
@@ -225,7 +226,7 @@ func TestRecoveryWithoutLostNodes(t *testing.T) {
 
 func (n *testNode) awaitRefusedRecovery(t *testing.T, want string, lost ...string) {
 	t.Helper()
-	await(t, "the recovery is refused", func() error {
+	require.EventuallyOK(t, time.Minute, "the recovery is refused", func() error {
 		if _, err := n.client.RecoverWithout(t.Context(), lost); !strings.Contains(errs.Message(err), want) {
 			return fmt.Errorf("got %w", err)
 		}
@@ -237,8 +238,8 @@ func TestLostFolderOfOneReplicaIsCopiedAgain(t *testing.T) {
 	t.Parallel()
 	nodes := threeNodes(t)
 	put(t, nodes, 1, "kept")
-	must(t, nodes[2].stop())
-	must(t, os.RemoveAll(groupDir(nodes[2].dir, 1)))
+	require.OK(t, nodes[2].stop())
+	require.OK(t, os.RemoveAll(groupDir(nodes[2].dir, 1)))
 	nodes[2] = nodes[2].restart(t)
 	awaitHealthy(t, nodes)
 	nodes[0].awaitEqual(t, 1)

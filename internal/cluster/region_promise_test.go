@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // The promoting node dies before anybody has its roster, and the old primary returns.
@@ -13,15 +15,15 @@ func TestPromotionOutlivesItsNode(t *testing.T) {
 	t.Parallel()
 	east := found(t)
 	west := addStandby(t, east, 3)
-	must(t, east.stop())
-	await(t, "the standby is promoted", func() error {
+	require.OK(t, east.stop())
+	require.EventuallyOK(t, time.Minute, "the standby is promoted", func() error {
 		_, err := west[0].promote(t.Context(), promotionRequest{Region: "west"})
 		return err
 	})
 	refused(t, west[0].stop(), "was promoted")
-	must(t, errors.Join(west[1].stop(), west[2].stop()))
+	require.OK(t, errors.Join(west[1].stop(), west[2].stop()))
 	west[1], west[2], east = west[1].reopen(t), west[2].reopen(t), east.reopen(t)
-	await(t, "the old primary hears most of the standby", func() error {
+	require.EventuallyOK(t, time.Minute, "the old primary hears most of the standby", func() error {
 		if east.reachable([]uint64{west[1].ID(), west[2].ID()}) < 2 {
 			return errSilent
 		}
@@ -45,8 +47,8 @@ func TestFailedPromotionLeavesThePrimaryFree(t *testing.T) {
 	t.Parallel()
 	east := found(t)
 	west := addStandby(t, east, 3)
-	must(t, errors.Join(east.stop(), west[2].stop()))
-	await(t, "a promotion is possible", func() error {
+	require.OK(t, errors.Join(east.stop(), west[2].stop()))
+	require.EventuallyOK(t, time.Minute, "a promotion is possible", func() error {
 		_, err := west[0].client.PlanPromotion(t.Context(), "west")
 		if west[0].Answers(west[2].ID()) {
 			return errors.New("the stopped node still counts")
@@ -57,10 +59,10 @@ func TestFailedPromotionLeavesThePrimaryFree(t *testing.T) {
 		{filepath.Join(west[1].dir, promisesName), "at least half of region west must record"},
 		{filepath.Join(west[0].dir, rosterName), "cannot write to its data folder"},
 	} {
-		must(t, os.Mkdir(step.file+".new", 0o700)) // writeFile fails, as on a full disk
+		require.OK(t, os.Mkdir(step.file+".new", 0o700)) // writeFile fails, as on a full disk
 		_, err := west[0].promote(t.Context(), promotionRequest{Region: "west"})
 		refused(t, err, step.why)
-		must(t, os.Remove(step.file+".new"))
+		require.OK(t, os.Remove(step.file+".new"))
 	}
 	east.reopen(t).leaderOf(t, Control)
 }

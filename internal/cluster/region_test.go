@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/replica"
 )
 
@@ -17,9 +18,9 @@ func addStandby(t *testing.T, primary *testNode, count int) (nodes []*testNode) 
 	t.Helper()
 	for range count {
 		address, code, err := primary.client.InviteStandby(t.Context(), "west")
-		must(t, err)
+		require.OK(t, err)
 		ln, dir := listen(t), t.TempDir()
-		must(t, Join(t.Context(), dir, address, code, Newcomer{Address: ln.Addr().String(), Store: "sqlite"}, func([]byte) error { return nil }))
+		require.OK(t, Join(t.Context(), dir, address, code, Newcomer{Address: ln.Addr().String(), Store: "sqlite"}, func([]byte) error { return nil }))
 		nodes = append(nodes, runNode(t, dir, ln))
 	}
 	for _, n := range append([]*testNode{primary}, nodes...) {
@@ -30,7 +31,7 @@ func addStandby(t *testing.T, primary *testNode, count int) (nodes []*testNode) 
 
 func (n *testNode) awaitStandby(t *testing.T, count int) {
 	t.Helper()
-	await(t, "the standby has its copy", func() error {
+	require.EventuallyOK(t, time.Minute, "the standby has its copy", func() error {
 		if s := n.Status(); s.Standby == nil || len(s.Standby.Nodes) != count || len(s.StandbyProblems()) > 0 {
 			return fmt.Errorf("node %d sees %+v", n.ID(), s.Problems)
 		}
@@ -42,7 +43,7 @@ func (n *testNode) awaitStandby(t *testing.T, count int) {
 func (n *testNode) reopen(t *testing.T) *testNode {
 	t.Helper()
 	var ln net.Listener
-	await(t, "the port is free", func() (err error) {
+	require.EventuallyOK(t, time.Minute, "the port is free", func() (err error) {
 		ln, err = net.Listen("tcp", n.Address())
 		return err
 	})
@@ -52,7 +53,7 @@ func (n *testNode) reopen(t *testing.T) *testNode {
 // followPromotion waits until a node has learnt of a promotion, and runs it again.
 func (n *testNode) followPromotion(t *testing.T) *testNode {
 	t.Helper()
-	await(t, "the node learns of the promotion", func() error {
+	require.EventuallyOK(t, time.Minute, "the node learns of the promotion", func() error {
 		if n.life.Err() == nil {
 			return fmt.Errorf("node %d runs on", n.ID())
 		}
@@ -66,7 +67,7 @@ func (n *testNode) followPromotion(t *testing.T) *testNode {
 
 func (n *testNode) switchTo(t *testing.T, region string) {
 	t.Helper()
-	await(t, "the regions are switched", func() error { return n.client.Switch(t.Context(), region) })
+	require.EventuallyOK(t, time.Minute, "the regions are switched", func() error { return n.client.Switch(t.Context(), region) })
 }
 
 func TestSwitchLeavesNoVoteBehind(t *testing.T) {
@@ -95,13 +96,13 @@ func TestSwitchLeavesNoVoteBehind(t *testing.T) {
 		}
 	}
 	// A rolling restart needs no standby, and one that is away can be removed.
-	must(t, errors.Join(east.stop(), west[0].stop()))
+	require.OK(t, errors.Join(east.stop(), west[0].stop()))
 	west[0] = west[0].reopen(t)
-	await(t, "the restarted node may lead", west[0].Minority)
+	require.EventuallyOK(t, time.Minute, "the restarted node may lead", west[0].Minority)
 	west[0].leaderOf(t, Control)
 	refused(t, west[0].AwaitStandby(t.Context()), "unreachable or behind")
-	await(t, "the standby is removed", func() error { return west[0].client.Remove(t.Context(), "1") })
-	must(t, west[0].AwaitStandby(t.Context()))
+	require.EventuallyOK(t, time.Minute, "the standby is removed", func() error { return west[0].client.Remove(t.Context(), "1") })
+	require.OK(t, west[0].AwaitStandby(t.Context()))
 }
 
 func TestPrimaryWaitsForItsStandby(t *testing.T) {
@@ -109,15 +110,15 @@ func TestPrimaryWaitsForItsStandby(t *testing.T) {
 	east := found(t)
 	west := addStandby(t, east, 1)[0]
 	refused(t, east.client.Resume(t.Context()), "not waiting")
-	must(t, errors.Join(west.stop(), east.stop()))
+	require.OK(t, errors.Join(west.stop(), east.stop()))
 	east = east.reopen(t)
 	_, err := east.Dial(t.Context(), 1, "name")
 	refused(t, err, "standby has not taken over")
-	must(t, east.client.Resume(t.Context()))
+	require.OK(t, east.client.Resume(t.Context()))
 	east.leaderOf(t, 1)
 
 	// A long freeze counts as having been down.
-	await(t, "the node stops leading", func() error {
+	require.EventuallyOK(t, time.Minute, "the node stops leading", func() error {
 		east.check.inMajority.Store(new(time.Now().Add(-2 * checkAfter)))
 		if east.leader(1) != nil || east.check.passed.Load() {
 			return errors.New("it leads")
@@ -142,13 +143,13 @@ func TestPromotionOfSeveralNodes(t *testing.T) {
 	east := found(t)
 	west := addStandby(t, east, 3)
 	before := time.Now()
-	await(t, "the standby is in step", func() error { return east.AwaitStandby(t.Context()) })
-	must(t, east.stop())
+	require.EventuallyOK(t, time.Minute, "the standby is in step", func() error { return east.AwaitStandby(t.Context()) })
+	require.OK(t, east.stop())
 	after := time.Now()
 
 	// The times outlast a restart, and a minority of the standby cannot take over.
 	for _, n := range west {
-		must(t, n.stop())
+		require.OK(t, n.stop())
 		n.saveCompleteness()
 	}
 	west[0] = west[0].reopen(t)
@@ -158,7 +159,7 @@ func TestPromotionOfSeveralNodes(t *testing.T) {
 	refused(t, err, "only 1 of the 3")
 	west[1] = west[1].reopen(t)
 	var plan Promotion
-	await(t, "a promotion is possible", func() (err error) {
+	require.EventuallyOK(t, time.Minute, "a promotion is possible", func() (err error) {
 		plan, err = west[0].client.PlanPromotion(t.Context(), "west")
 		return err
 	})
@@ -166,15 +167,15 @@ func TestPromotionOfSeveralNodes(t *testing.T) {
 		t.Errorf("complete up to %v, want %v to %v", complete, before, after)
 	}
 	_, err = west[0].promote(t.Context(), promotionRequest{Region: "west"})
-	must(t, err)
+	require.OK(t, err)
 	west[0] = west[0].followPromotion(t)
 	west[1] = west[1].followPromotion(t)
-	must(t, west[0].client.AwaitPrimary(t.Context(), "west"))
+	require.OK(t, west[0].client.AwaitPrimary(t.Context(), "west"))
 
 	// Neither does the node that missed the promotion let the old primary serve.
-	must(t, errors.Join(west[0].stop(), west[1].stop()))
+	require.OK(t, errors.Join(west[0].stop(), west[1].stop()))
 	east, west[2] = east.reopen(t), west[2].reopen(t)
-	await(t, "the two meet", west[2].minority)
+	require.EventuallyOK(t, time.Minute, "the two meet", west[2].minority)
 	refused(t, east.Minority(), "standby has not taken over")
 	west[0], west[1] = west[0].reopen(t), west[1].reopen(t)
 	east, west[2] = east.followPromotion(t), west[2].followPromotion(t)
@@ -207,9 +208,9 @@ func TestAbsentStandbyCostsNoDisk(t *testing.T) {
 	east := found(t)
 	west := addStandby(t, east, 1)[0]
 	before := west.view(west.roster.get())
-	must(t, west.stop())
+	require.OK(t, west.stop())
 	for i := range 100 { // MiB, which is more than a leader keeps in memory
-		await(t, "a change is committed", func() error {
+		require.EventuallyOK(t, time.Minute, "a change is committed", func() error {
 			l := east.leader(1)
 			if l == nil {
 				return errNoLeader
@@ -217,24 +218,24 @@ func TestAbsentStandbyCostsNoDisk(t *testing.T) {
 			store := replica.WriteKV(l.Leader)
 			batch := store.DB().NewBatch()
 			defer batch.Close()
-			must(t, batch.Set([]byte("key"), bytes.Repeat([]byte{byte(i)}, 1<<20), nil))
+			require.OK(t, batch.Set([]byte("key"), bytes.Repeat([]byte{byte(i)}, 1<<20), nil))
 			return store.Commit(batch)
 		})
 	}
-	await(t, "the log is trimmed", func() error {
+	require.EventuallyOK(t, time.Minute, "the log is trimmed", func() error {
 		if size := east.replicas[1].Load().Size(); size > 32<<20 {
 			return fmt.Errorf("the group has %d bytes", size)
 		}
 		return nil
 	})
-	await(t, "a move is noted", east.NoteMove)
+	require.EventuallyOK(t, time.Minute, "a move is noted", east.NoteMove)
 	before.roster = east.roster.get()
 	if p := before.describePromotion("west", []uint64{2, 2, 2}, time.Now()); p.Control.IsZero() || !p.Messages.IsZero() || !p.History.IsZero() {
 		t.Errorf("a promotion from before a move promises %+v", p)
 	}
 	west.reopen(t)
 	east.awaitStandby(t, 1)
-	await(t, "the copies are equal", func() error {
+	require.EventuallyOK(t, time.Minute, "the copies are equal", func() error {
 		result, err := east.client.Verify(t.Context(), 1)
 		if err == nil && len(result.Equal) != 2 {
 			return fmt.Errorf("%+v", result)
@@ -264,8 +265,8 @@ func TestStandbyFollowsARecovery(t *testing.T) {
 	t.Parallel()
 	east := threeNodes(t)
 	addStandby(t, east[0], 1)
-	must(t, errors.Join(east[1].stop(), east[2].stop()))
-	await(t, "the survivor recovers", func() error {
+	require.OK(t, errors.Join(east[1].stop(), east[2].stop()))
+	require.EventuallyOK(t, time.Minute, "the survivor recovers", func() error {
 		_, err := east[0].client.RecoverWithout(t.Context(), []string{"2", "3"})
 		return err
 	})

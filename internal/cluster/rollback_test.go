@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/group"
 	"github.com/keepmq/keepmq/internal/cluster/replica"
 )
@@ -17,17 +18,17 @@ import (
 func (n *testNode) snapshot(t *testing.T) (rollBack func()) {
 	t.Helper()
 	saved := filepath.Join(t.TempDir(), "snapshot")
-	must(t, os.CopyFS(saved, os.DirFS(n.dir)))
+	require.OK(t, os.CopyFS(saved, os.DirFS(n.dir)))
 	return func() {
-		must(t, os.RemoveAll(n.dir))
-		must(t, os.Rename(saved, n.dir))
+		require.OK(t, os.RemoveAll(n.dir))
+		require.OK(t, os.Rename(saved, n.dir))
 	}
 }
 
 // write commits a value in group 1, which this node must lead.
 func (n *testNode) write(t *testing.T, value string) {
 	t.Helper()
-	await(t, "a change is committed", func() error {
+	require.EventuallyOK(t, time.Minute, "a change is committed", func() error {
 		l := n.leader(1)
 		if l == nil {
 			return errNoLeader
@@ -35,7 +36,7 @@ func (n *testNode) write(t *testing.T, value string) {
 		store := replica.WriteKV(l.Leader)
 		batch := store.DB().NewBatch()
 		defer batch.Close()
-		must(t, batch.Set([]byte("key"), []byte(value), nil))
+		require.OK(t, batch.Set([]byte("key"), []byte(value), nil))
 		return store.Commit(batch)
 	})
 }
@@ -44,7 +45,7 @@ func (n *testNode) wantValue(t *testing.T, want string) {
 	t.Helper()
 	n.leaderOf(t, 1)
 	got, closer, err := replica.WriteKV(n.leader(1).Leader).DB().Get([]byte("key"))
-	must(t, err)
+	require.OK(t, err)
 	defer closer.Close()
 	if string(got) != want {
 		t.Errorf("the value is %q, want %q", got, want)
@@ -54,7 +55,7 @@ func (n *testNode) wantValue(t *testing.T, want string) {
 // awaitRemedy waits until a node reports a rollback with a remedy.
 func (n *testNode) awaitRemedy(t *testing.T, remedy string) {
 	t.Helper()
-	await(t, "the rollback is noticed", func() error {
+	require.EventuallyOK(t, time.Minute, "the rollback is noticed", func() error {
 		problems := n.Status().Problems
 		for _, p := range problems {
 			if strings.Contains(p.What, "has gone back in time, as after") && strings.Contains(p.Remedy, remedy) {
@@ -67,7 +68,7 @@ func (n *testNode) awaitRemedy(t *testing.T, remedy string) {
 
 func (n *testNode) awaitRefusal(t *testing.T) {
 	t.Helper()
-	await(t, "the node serves nobody", func() error {
+	require.EventuallyOK(t, time.Minute, "the node serves nobody", func() error {
 		if !errors.Is(n.Minority(), errRolledBack) || n.leader(Control) != nil || n.leader(1) != nil {
 			return errors.New("it serves")
 		}
@@ -81,12 +82,12 @@ func rolledBackPrimary(t *testing.T) (east, west *testNode) {
 	east = found(t)
 	west = addStandby(t, east, 1)[0]
 	east.write(t, "old")
-	must(t, east.stop())
+	require.OK(t, east.stop())
 	rollBack := east.snapshot(t)
 	east = east.reopen(t)
 	east.write(t, "new")
 	east.awaitStandby(t, 1)
-	must(t, east.stop())
+	require.OK(t, east.stop())
 	rollBack()
 	return east, west
 }
@@ -109,7 +110,7 @@ func TestPrimaryFromASnapshotYieldsToItsStandby(t *testing.T) {
 	}
 
 	_, err := west.promote(t.Context(), promotionRequest{Region: "west"})
-	must(t, err)
+	require.OK(t, err)
 	west = west.followPromotion(t)
 	west.wantValue(t, "new")
 	east.followPromotion(t).awaitStandby(t, 1)
@@ -119,9 +120,9 @@ func TestPrimaryFromASnapshotYieldsToItsStandby(t *testing.T) {
 func TestRollbackIsNoticedAfterThePrimaryHasGoneOn(t *testing.T) {
 	t.Parallel()
 	east, west := rolledBackPrimary(t)
-	must(t, west.stop())
+	require.OK(t, west.stop())
 	east = east.reopen(t)
-	await(t, "the primary serves alone", func() error { return east.client.Resume(t.Context()) })
+	require.EventuallyOK(t, time.Minute, "the primary serves alone", func() error { return east.client.Resume(t.Context()) })
 	for range 20 {
 		east.write(t, "other")
 	}
@@ -130,11 +131,11 @@ func TestRollbackIsNoticedAfterThePrimaryHasGoneOn(t *testing.T) {
 	east.awaitRefusal(t)
 
 	// The operator wants the older data.
-	must(t, west.stop())
-	await(t, "the primary serves alone", func() error { return east.client.Resume(t.Context()) })
-	must(t, east.client.Remove(t.Context(), "2"))
+	require.OK(t, west.stop())
+	require.EventuallyOK(t, time.Minute, "the primary serves alone", func() error { return east.client.Resume(t.Context()) })
+	require.OK(t, east.client.Remove(t.Context(), "2"))
 	east.wantValue(t, "other")
-	await(t, "the organisations are told", func() error {
+	require.EventuallyOK(t, time.Minute, "the organisations are told", func() error {
 		if east.untoldRollback.Load() {
 			return errors.New("they are not")
 		}
@@ -146,21 +147,21 @@ func TestSnapshotFromBeforeASwitchDoesNotStopTheNewPrimary(t *testing.T) {
 	t.Parallel()
 	east := found(t)
 	west := addStandby(t, east, 1)[0]
-	must(t, east.stop())
+	require.OK(t, east.stop())
 	rollBack := east.snapshot(t)
 	east = east.reopen(t)
 	east.switchTo(t, "west")
-	must(t, east.stop())
+	require.OK(t, east.stop())
 	rollBack()
 	east = east.reopen(t)
-	await(t, "the former primary is noticed", func() error {
+	require.EventuallyOK(t, time.Minute, "the former primary is noticed", func() error {
 		if !east.rolledBack.Load() && east.life.Err() == nil { // a heartbeat may reach it first, with group.ErrForgot
 			return errors.New("it runs on")
 		}
 		return nil
 	})
 	west.write(t, "new")
-	must(t, west.Minority())
+	require.OK(t, west.Minority())
 }
 
 func TestMajorityFromSnapshotsYieldsToTheThirdNode(t *testing.T) {
@@ -168,13 +169,13 @@ func TestMajorityFromSnapshotsYieldsToTheThirdNode(t *testing.T) {
 	nodes := threeNodes(t)
 	var rollBacks []func()
 	for _, n := range nodes[:2] {
-		must(t, n.stop())
+		require.OK(t, n.stop())
 		rollBacks = append(rollBacks, n.snapshot(t))
 	}
 	nodes[0] = nodes[0].reopen(t)
 	leader, _ := without(nodes, nodes[2].leaderOf(t, 1))
 	leader.write(t, "new")
-	must(t, errors.Join(nodes[2].stop(), nodes[0].stop()))
+	require.OK(t, errors.Join(nodes[2].stop(), nodes[0].stop()))
 	for i, rollBack := range rollBacks {
 		rollBack()
 		nodes[i] = nodes[i].reopen(t)
@@ -186,8 +187,8 @@ func TestMajorityFromSnapshotsYieldsToTheThirdNode(t *testing.T) {
 	for _, n := range nodes[:2] {
 		n.awaitRefusal(t)
 	}
-	must(t, errors.Join(nodes[0].stop(), nodes[1].stop()))
-	await(t, "the third node recovers", func() error {
+	require.OK(t, errors.Join(nodes[0].stop(), nodes[1].stop()))
+	require.EventuallyOK(t, time.Minute, "the third node recovers", func() error {
 		_, err := third.client.RecoverWithout(t.Context(), []string{"1", "2"})
 		return err
 	})

@@ -9,7 +9,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 )
 
@@ -36,7 +38,7 @@ func (l *testLog) use(c *Config) { c.Log = l.logger() }
 
 func (l *testLog) await(t *testing.T, want string) {
 	t.Helper()
-	await(t, "the log says "+want, func() error {
+	require.EventuallyOK(t, time.Minute, "the log says "+want, func() error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if !strings.Contains(l.text.String(), want) {
@@ -49,7 +51,7 @@ func (l *testLog) await(t *testing.T, want string) {
 func newSeeds(t *testing.T, shared string, addresses ...string) *Seeds {
 	t.Helper()
 	seeds, err := NewSeeds(addresses, secret.New(shared))
-	must(t, err)
+	require.OK(t, err)
 	return seeds
 }
 
@@ -61,7 +63,7 @@ func withAddress(address string) func(*Config) { return func(c *Config) { c.Addr
 func foundWith(t *testing.T, ln net.Listener, options ...func(*Config)) *testNode {
 	t.Helper()
 	dir := t.TempDir()
-	must(t, Found(dir, Newcomer{Address: ln.Addr().String(), Store: "sqlite"}, 1, func(Kind, int, string) error { return nil }))
+	require.OK(t, Found(dir, Newcomer{Address: ln.Addr().String(), Store: "sqlite"}, 1, func(Kind, int, string) error { return nil }))
 	n := runNode(t, dir, ln, options...)
 	n.leaderOf(t, Control)
 	return n
@@ -90,7 +92,7 @@ func keepWaiting(t *testing.T, seeds *Seeds, ln net.Listener, address string) *t
 
 func (n *testNode) awaitProblem(t *testing.T, want string) {
 	t.Helper()
-	await(t, "the status says "+want, func() error {
+	require.EventuallyOK(t, time.Minute, "the status says "+want, func() error {
 		if problems := fmt.Sprint(n.Status().Problems); !strings.Contains(problems, want) {
 			return fmt.Errorf("it has %s", problems)
 		}
@@ -100,7 +102,7 @@ func (n *testNode) awaitProblem(t *testing.T, want string) {
 
 func (n *testNode) awaitRecorded(t *testing.T, id uint64, address string) {
 	t.Helper()
-	await(t, "the new address is on record", func() error {
+	require.EventuallyOK(t, time.Minute, "the new address is on record", func() error {
 		if m := n.roster.get().byID(id); m.Address != address {
 			return fmt.Errorf("node %d knows %v", n.ID(), m)
 		}
@@ -137,7 +139,7 @@ func TestStrangerAtSeedLearnsNothing(t *testing.T) {
 		asked <- err
 	}()
 	raw, err := ln.Accept()
-	must(t, err)
+	require.OK(t, err)
 	defer raw.Close()
 	config := newSeeds(t, otherSecret).tls
 	config.ClientAuth = tls.RequestClientCert
@@ -157,7 +159,7 @@ func TestSeedsAnswerOnlyWithTheSecret(t *testing.T) {
 	seeds := newSeeds(t, testSecret, ln.Addr().String())
 	n := foundWith(t, ln, withSeeds(seeds))
 	_, err := seeds.ask(t.Context(), n.Address())
-	must(t, err)
+	require.OK(t, err)
 	for _, certificates := range [][]tls.Certificate{nil, {n.self.cert}, newSeeds(t, otherSecret).tls.Certificates} {
 		caller := &Seeds{tls: seeds.tls.Clone()}
 		caller.tls.Certificates = certificates
@@ -183,8 +185,8 @@ func TestTwoInstallationsDoNotMerge(t *testing.T) {
 func TestWrongAddressReplacesNobody(t *testing.T) {
 	t.Parallel()
 	nodes := threeNodes(t)
-	must(t, nodes[2].stop())
-	must(t, nodes[0].stop())
+	require.OK(t, nodes[2].stop())
+	require.OK(t, nodes[0].stop())
 	ln := listen(t)
 	seeds := newSeeds(t, testSecret, ln.Addr().String())
 	seed := runNode(t, nodes[0].dir, ln, withSeeds(seeds), withAddress(ln.Addr().String()))
@@ -201,9 +203,9 @@ func TestWrongAddressReplacesNobody(t *testing.T) {
 func TestCallsOfMembersPreventFounding(t *testing.T) {
 	t.Parallel()
 	nodes := threeNodes(t)
-	must(t, nodes[0].stop())
+	require.OK(t, nodes[0].stop())
 	again, err := net.Listen("tcp", nodes[0].Address())
-	must(t, err)
+	require.OK(t, err)
 	keepWaiting(t, newSeeds(t, testSecret, nodes[0].Address()), again, "").await(t, "an existing cluster at 127.0.0.1 calls this one")
 }
 
@@ -212,7 +214,7 @@ func TestNodesMoveOneAfterTheOther(t *testing.T) {
 	nodes := threeNodes(t)
 	for i, n := range nodes {
 		ln := listen(t)
-		must(t, n.stop())
+		require.OK(t, n.stop())
 		nodes[i] = runNode(t, n.dir, ln, withAddress(ln.Addr().String()))
 		for _, other := range nodes {
 			other.awaitRecorded(t, n.ID(), ln.Addr().String())
@@ -221,8 +223,8 @@ func TestNodesMoveOneAfterTheOther(t *testing.T) {
 	}
 
 	// Two at once leave no majority that could record anything.
-	must(t, nodes[0].stop())
-	must(t, nodes[1].stop())
+	require.OK(t, nodes[0].stop())
+	require.OK(t, nodes[1].stop())
 	for i, n := range nodes[:2] {
 		ln := listen(t)
 		nodes[i] = runNode(t, n.dir, ln, withAddress(ln.Addr().String()))
@@ -239,7 +241,7 @@ func TestSeedsFindNodesThatAllMovedAtOnce(t *testing.T) {
 	listeners := []net.Listener{listen(t), listen(t), listen(t)}
 	var list []string
 	for i, n := range nodes {
-		must(t, n.stop())
+		require.OK(t, n.stop())
 		list = append(list, listeners[i].Addr().String())
 	}
 	seeds := newSeeds(t, testSecret, list...)
@@ -273,16 +275,16 @@ func TestNewNodeVotesOnlyWithTheData(t *testing.T) {
 	t.Parallel()
 	first, ln, dir := found(t), listen(t), t.TempDir()
 	address, code, err := first.client.Invite(t.Context())
-	must(t, err)
-	must(t, Join(t.Context(), dir, address, code, Newcomer{Address: ln.Addr().String(), Store: "sqlite"}, func([]byte) error { return nil }))
-	must(t, first.stop())
+	require.OK(t, err)
+	require.OK(t, Join(t.Context(), dir, address, code, Newcomer{Address: ln.Addr().String(), Store: "sqlite"}, func([]byte) error { return nil }))
+	require.OK(t, first.stop())
 	second := runNode(t, dir, ln)
 	if second.Votes() {
 		t.Error("a node without data votes")
 	}
 	again := listen(t)
 	runNode(t, first.dir, again, withAddress(again.Addr().String()))
-	await(t, "the new node has caught up", func() error {
+	require.EventuallyOK(t, time.Minute, "the new node has caught up", func() error {
 		if !second.Votes() {
 			return fmt.Errorf("it sees %+v", second.Status())
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/cluster/replica"
 )
@@ -16,7 +17,7 @@ import (
 // awaitEqual verifies a group until all its replicas take part. None may differ.
 func (n *testNode) awaitEqual(t *testing.T, group int) {
 	t.Helper()
-	await(t, "all replicas are equal", func() error {
+	require.EventuallyOK(t, time.Minute, "all replicas are equal", func() error {
 		v, err := n.client.Verify(t.Context(), group)
 		if len(v.Damaged)+len(v.Disputed) > 0 {
 			t.Fatalf("the replicas differ: %+v", v)
@@ -33,7 +34,7 @@ func awaitRepair(t *testing.T, nodes []*testNode, group int, node uint64) {
 	t.Helper()
 	r := nodes[0].roster
 	before := r.get().replicaOn(group, node).Since
-	await(t, "the difference is found", func() error {
+	require.EventuallyOK(t, time.Minute, "the difference is found", func() error {
 		v, err := nodes[0].client.Verify(t.Context(), group)
 		if !slices.Equal(v.Damaged, []uint64{node}) {
 			return errors.Join(err, fmt.Errorf("got %+v", v))

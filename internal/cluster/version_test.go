@@ -4,15 +4,16 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 )
 
 func recode[T any](t *testing.T, v any) T {
 	t.Helper()
 	encoded, err := rpc.Marshal(v)
-	must(t, err)
+	require.OK(t, err)
 	decoded, err := rpc.Unmarshal[T](encoded)
-	must(t, err)
+	require.OK(t, err)
 	return decoded
 }
 
@@ -39,8 +40,8 @@ func TestVersionIsNegotiated(t *testing.T) {
 
 func TestApplicantNeedsOnlyTheVersionInUse(t *testing.T) {
 	placed := &roster{Placement: make([]placedGroup, 1)}
-	must(t, new(roster).checkApplicant(application{}))
-	must(t, placed.checkApplicant(recode[application](t, map[string]bool{"Places": true})))
+	require.OK(t, new(roster).checkApplicant(application{}))
+	require.OK(t, placed.checkApplicant(recode[application](t, map[string]bool{"Places": true})))
 	if err := placed.checkApplicant(application{}); !errors.Is(err, errOlderApplicant) {
 		t.Errorf("a node without placement applies to a cluster with one: %v", err)
 	}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/enrolment"
@@ -31,11 +32,11 @@ import (
 )
 
 func (w *world) open(who auth.Principal) Incident {
-	return must(w.Open(w.ctx, w.admin, w.org, NewIncident{Title: "Stolen <b>key</b>", Credential: exposure.Name(who)}))
+	return require.Value(w.Open(w.ctx, w.admin, w.org, NewIncident{Title: "Stolen <b>key</b>", Credential: exposure.Name(who)}))
 }
 
 func (w *world) contain(x Incident, m Measures) []Step {
-	return must(w.Contain(w.ctx, w.admin, w.org, x.ID, m)).Steps
+	return require.Value(w.Contain(w.ctx, w.admin, w.org, x.ID, m)).Steps
 }
 
 // are compares steps as "state action kind", in order.
@@ -61,7 +62,8 @@ func (w *world) connects(want bool, all ...login) {
 }
 
 func newRequest() []byte {
-	return must(x509.CreateCertificateRequest(rand.Reader, new(x509.CertificateRequest), must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))))
+	return require.Value(x509.CreateCertificateRequest(rand.Reader, new(x509.CertificateRequest),
+		require.Value(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))))
 }
 
 func TestContainAndUndo(t *testing.T) {
@@ -69,17 +71,17 @@ func TestContainAndUndo(t *testing.T) {
 	w := start(t)
 	thief := w.invite(w.admin, w.org, "manager")
 	friend := w.invite(thief, w.org, "manager")
-	key := must(w.key(friend, "manager"))
-	planted := must(w.device(key.actor(), "sensor", "planted"))
-	spared := must(w.device(thief, "sensor", "spared"))
-	innocent := must(w.device(w.admin, "sensor", "innocent"))
+	key := require.Value(w.key(friend, "manager"))
+	planted := require.Value(w.device(key.actor(), "sensor", "planted"))
+	spared := require.Value(w.device(thief, "sensor", "spared"))
+	innocent := require.Value(w.device(w.admin, "sensor", "innocent"))
 	_, batch, err := w.r.Enrolment.CreateBatch(w.ctx, thief, enrolment.Batch{Org: w.org, Types: []string{"sensor"}, Most: 5}, time.Hour)
-	ok(err)
-	must(w.r.Enrolment.Enrol(w.ctx, batch, records.DeviceName{Type: "sensor", ID: "enrolled"}, newRequest(), "192.0.2.66"))
+	require.OK(t, err)
+	require.Value(w.r.Enrolment.Enrol(w.ctx, batch, records.DeviceName{Type: "sensor", ID: "enrolled"}, newRequest(), "192.0.2.66"))
 	_, _, err = w.Alerts.CreateWebhook(w.ctx, thief, alert.Contact{Org: w.org, Name: "tap", URL: "https://tap.invalid/"})
-	ok(err)
+	require.OK(t, err)
 	_, _, err = w.Artifacts.CreateToken(w.ctx, thief, w.org, artifact.TokenTerms{})
-	ok(err)
+	require.OK(t, err)
 
 	x, m := w.open(thief.Principal), Measures{Spare: []string{exposure.Name(spared.who)}, DryRun: true}
 	const plan = "planned lock person, planned lock person, planned disable application, planned disable device, planned cancel batch, planned disable device, " +
@@ -97,26 +99,26 @@ func TestContainAndUndo(t *testing.T) {
 	}
 
 	w.refused(errs.Conflict, second(w.Undo(w.ctx, w.admin, w.org, x.ID, 4))) // its token is still revoked
-	again := must(w.Undo(w.ctx, w.admin, w.org, x.ID, 0))
+	again := require.Value(w.Undo(w.ctx, w.admin, w.org, x.ID, 0))
 	for range 9 {
-		must(w.Undo(w.ctx, w.admin, w.org, x.ID, 0))
+		require.Value(w.Undo(w.ctx, w.admin, w.org, x.ID, 0))
 	}
 	w.refused(errs.Conflict, second(w.Undo(w.ctx, w.admin, w.org, x.ID, 0)))
 	w.connects(true, key, planted)
-	ok(w.r.Access.May(w.ctx, thief, w.org, rbac.OrgRead, rbac.SomeDevices))
-	must(w.r.Enrolment.Enrol(w.ctx, secret.New(again.Secret), records.DeviceName{}, newRequest(), "192.0.2.1"))
+	require.OK(t, w.r.Access.May(w.ctx, thief, w.org, rbac.OrgRead, rbac.SomeDevices))
+	require.Value(w.r.Enrolment.Enrol(w.ctx, secret.New(again.Secret), records.DeviceName{}, newRequest(), "192.0.2.1"))
 }
 
 func TestReplace(t *testing.T) {
 	t.Parallel()
 	w := start(t)
 	_, batch, err := w.r.Enrolment.CreateBatch(w.ctx, w.admin, enrolment.Batch{Org: w.org, Types: []string{"sensor"}, Most: 5}, time.Hour)
-	ok(err)
+	require.OK(t, err)
 	name, request := records.DeviceName{Type: "sensor", ID: "pump"}, newRequest()
-	serial := must(w.r.Enrolment.Enrol(w.ctx, batch, name, request, "192.0.2.1"))[0].SerialNumber
-	old := login{who: must(w.r.Ledger.FindCredential(w.ctx, w.org, fmt.Sprintf("%032X", serial))), client: "d:" + string(w.org) + ":sensor:pump"}
-	old.token = must(w.r.Credentials.RotateToken(w.ctx, w.admin, old.who, credentials.Rotation{}))
-	pending := must(w.r.Enrolment.CreateEnrolment(w.ctx, w.admin, w.org, "sensor", "pump", 0))
+	serial := require.Value(w.r.Enrolment.Enrol(w.ctx, batch, name, request, "192.0.2.1"))[0].SerialNumber
+	old := login{who: require.Value(w.r.Ledger.FindCredential(w.ctx, w.org, fmt.Sprintf("%032X", serial))), client: "d:" + string(w.org) + ":sensor:pump"}
+	old.token = require.Value(w.r.Credentials.RotateToken(w.ctx, w.admin, old.who, credentials.Rotation{}))
+	pending := require.Value(w.r.Enrolment.CreateEnrolment(w.ctx, w.admin, w.org, "sensor", "pump", 0))
 	x := w.open(old.who)
 
 	// A step and its entry commit together or not at all.
@@ -135,7 +137,7 @@ func TestReplace(t *testing.T) {
 	w.connects(true, login{old.who, old.client, secret.New(steps[1].Secret)})
 	w.refused(errs.Conflict, second(w.r.Enrolment.Enrol(w.ctx, batch, name, request, "192.0.2.66")))
 	w.refused(errs.Unauthenticated, second(w.r.Enrolment.Enrol(w.ctx, pending, name, request, "192.0.2.66")))
-	must(w.r.Enrolment.Enrol(w.ctx, secret.New(steps[2].Secret), name, newRequest(), "192.0.2.1"))
+	require.Value(w.r.Enrolment.Enrol(w.ctx, secret.New(steps[2].Secret), name, newRequest(), "192.0.2.1"))
 	w.are(w.contain(x, Measures{}), "")
 	if stored := fmt.Sprint(w.sql(`SELECT step FROM incident_entry UNION SELECT record FROM audit_event`)); strings.Contains(stored, steps[1].Secret) {
 		t.Error("the new token is stored")
@@ -145,13 +147,13 @@ func TestReplace(t *testing.T) {
 func TestRemindersAndStatusPage(t *testing.T) {
 	t.Parallel()
 	w := start(t)
-	x, ann := w.open(must(w.key(w.admin, "manager")).who), w.invite(w.admin, w.org, "manager")
+	x, ann := w.open(require.Value(w.key(w.admin, "manager")).who), w.invite(w.admin, w.org, "manager")
 	w.sql(`UPDATE person SET confirmed = TRUE, email = 'ann@example.com' WHERE id = $1`, ann.Principal.ID)
-	must(w.Set(w.ctx, w.admin, w.org, x.ID, "Ann@Example.com", "", time.Time{}))
+	require.Value(w.Set(w.ctx, w.admin, w.org, x.ID, "Ann@Example.com", "", time.Time{}))
 	after := func(minutes, want int) {
 		t.Helper()
 		w.ahead += time.Duration(minutes) * time.Minute
-		ok(w.remind(w.ctx))
+		require.OK(t, w.remind(w.ctx))
 		mails := w.sql(`SELECT id FROM letter WHERE address = 'ann@example.com'`)
 		alerts := w.sql(`SELECT id FROM alert WHERE rule = 'incident.reminder'`)
 		if len(mails) != want || len(alerts) != want {
@@ -163,33 +165,33 @@ func TestRemindersAndStatusPage(t *testing.T) {
 	after(13, 1)
 	after(2, 2)
 	after(10, 2)
-	must(w.Update(w.ctx, ann, w.org, x.ID, "public"))
-	must(w.Note(w.ctx, ann, w.org, x.ID, "internal"))
+	require.Value(w.Update(w.ctx, ann, w.org, x.ID, "public"))
+	require.Value(w.Note(w.ctx, ann, w.org, x.ID, "internal"))
 	after(13, 2)
-	must(w.Close(w.ctx, ann, w.org, x.ID, "over"))
+	require.Value(w.Close(w.ctx, ann, w.org, x.ID, "over"))
 	after(60, 2)
 	for _, err := range w.tryChanges(ann, w.org, x.ID)[:5] {
 		w.refused(errs.Conflict, err)
 	}
-	p := must(w.Status(w.ctx, x.ID, filepath.Base(x.StatusPage)))
+	p := require.Value(w.Status(w.ctx, x.ID, filepath.Base(x.StatusPage)))
 	if p.State != "closed" || len(p.Updates) != 2 || p.Updates[1].Text != "public" || p.Updates[1].Who != "" {
 		t.Errorf("%+v", p)
 	}
 	w.refused(errs.NotFound, second(w.Status(w.ctx, x.ID, w.proof("another"))))
-	if r := must(w.Show(w.ctx, ann, w.org, x.ID)).Retrospective(); !strings.Contains(fmt.Sprint(r.Questions), "waited 4") {
+	if r := require.Value(w.Show(w.ctx, ann, w.org, x.ID)).Retrospective(); !strings.Contains(fmt.Sprint(r.Questions), "waited 4") {
 		t.Errorf("the retrospective misses the silence of 40 minutes: %v", r)
 	}
 }
 
 // report returns the report of a closed incident whose records have since been dropped.
 func (w *world) report() []byte {
-	k := must(w.key(w.admin, "manager"))
-	must(w.device(k.actor(), "sensor", "planted"))
+	k := require.Value(w.key(w.admin, "manager"))
+	require.Value(w.device(k.actor(), "sensor", "planted"))
 	x := w.open(k.who)
-	must(w.Close(w.ctx, w.admin, w.org, x.ID, ""))
+	require.Value(w.Close(w.ctx, w.admin, w.org, x.ID, ""))
 	w.sql(`DELETE FROM rights_fact`)
 	var b bytes.Buffer
-	ok(w.Report(w.ctx, w.admin, w.org, x.ID, &b))
+	require.OK(w.t, w.Report(w.ctx, w.admin, w.org, x.ID, &b))
 	return b.Bytes()
 }
 
@@ -197,26 +199,26 @@ func TestReport(t *testing.T) {
 	t.Parallel()
 	w := start(t)
 	b, key := w.report(), w.Audit.VerifierKey()
-	z := must(zip.NewReader(bytes.NewReader(b), int64(len(b))))
-	if page := string(must(fs.ReadFile(z, "report.html"))); !strings.Contains(page, "id/planted/evt") || strings.Contains(page, "<b>") {
+	z := require.Value(zip.NewReader(bytes.NewReader(b), int64(len(b))))
+	if page := string(require.Value(fs.ReadFile(z, "report.html"))); !strings.Contains(page, "id/planted/evt") || strings.Contains(page, "<b>") {
 		t.Error(page)
 	}
-	must(audit.VerifyExport(must(z.Open("audit.jsonl")), key))
+	require.Value(audit.VerifyExport(require.Value(z.Open("audit.jsonl")), key))
 	verify := func(drop, add, key string) error {
 		var out bytes.Buffer
 		to := zip.NewWriter(&out)
 		for _, f := range z.File {
 			if f.Name != drop {
-				ok(to.Copy(f))
+				require.OK(t, to.Copy(f))
 			}
 		}
 		if add != "" {
-			must(io.WriteString(must(to.Create(add)), must(w.Audit.Checkpoint(w.ctx))))
+			require.Value(io.WriteString(require.Value(to.Create(add)), require.Value(w.Audit.Checkpoint(w.ctx))))
 		}
-		ok(to.Close())
+		require.OK(t, to.Close())
 		return second(VerifyReport(bytes.NewReader(out.Bytes()), int64(out.Len()), key))
 	}
-	ok(verify("", "", key))
+	require.OK(t, verify("", "", key))
 	for _, f := range z.File {
 		w.refused(errs.Invalid, verify(f.Name, "", key))
 		w.refused(errs.Invalid, verify(f.Name, f.Name, key))

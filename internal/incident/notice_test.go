@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
@@ -29,14 +30,14 @@ func (w *world) counts(want int, from string) {
 func TestNotices(t *testing.T) {
 	t.Parallel()
 	w := start(t)
-	must(w.r.Orgs.CreateOrg(w.ctx, w.admin, records.Org{Name: "Second"}))
+	require.Value(w.r.Orgs.CreateOrg(w.ctx, w.admin, records.Org{Name: "Second"}))
 	owner := w.invite(w.admin, w.org, rbac.Owner)
 	w.sql(`UPDATE person SET confirmed = TRUE, email = 'admin@example.com' WHERE id = $1`, w.admin.Principal.ID)
 	soon := time.Now().Add(time.Hour)
 
-	n := must(w.CreateNotice(w.ctx, w.admin, "Maintenance\r\nat 22:00", soon, true))
+	n := require.Value(w.CreateNotice(w.ctx, w.admin, "Maintenance\r\nat 22:00", soon, true))
 	w.counts(1, `letter WHERE kind = 'server notice'`) // although its recipient owns two organisations
-	seen := must(w.Notices(w.ctx, owner))
+	seen := require.Value(w.Notices(w.ctx, owner))
 	if n.Mailed != 1 || n.Unmailed != 1 || len(seen) != 1 || seen[0].Text != "Maintenance\nat 22:00" || seen[0].Mailed != 0 {
 		t.Errorf("created %+v, and an owner sees %+v", n, seen)
 	}
@@ -44,24 +45,24 @@ func TestNotices(t *testing.T) {
 	w.refuses(w.DeleteNotice(w.ctx, owner, n.ID), "administrator")
 	w.refuses(second(w.CreateNotice(w.ctx, w.admin, "Past", time.Now().Add(-time.Minute), false)), "in the future")
 	w.refuses(second(w.CreateNotice(w.ctx, w.admin, "\x1b[2J", soon, false)), "plain text")
-	ok(w.DeleteNotice(w.ctx, w.admin, n.ID))
+	require.OK(t, w.DeleteNotice(w.ctx, w.admin, n.ID))
 	w.refuses(w.DeleteNotice(w.ctx, w.admin, n.ID), "not found")
 
 	for range maxNotices {
-		must(w.CreateNotice(w.ctx, w.admin, "Again", soon, false))
+		require.Value(w.CreateNotice(w.ctx, w.admin, "Again", soon, false))
 	}
 	w.refuses(second(w.CreateNotice(w.ctx, w.admin, "One more", soon, false)), "at most 5")
 	w.ahead = time.Hour
-	if left := must(w.Notices(w.ctx, owner)); len(left) != 0 {
+	if left := require.Value(w.Notices(w.ctx, owner)); len(left) != 0 {
 		t.Errorf("after their end: %+v", left)
 	}
-	must(w.CreateNotice(w.ctx, w.admin, "Later", soon.Add(time.Hour), false))
+	require.Value(w.CreateNotice(w.ctx, w.admin, "Later", soon.Add(time.Hour), false))
 }
 
 func TestOutageAndExploit(t *testing.T) {
 	t.Parallel()
 	w := start(t)
-	must(w.r.Orgs.CreateOrg(w.ctx, w.admin, records.Org{Name: "Second"}))
+	require.Value(w.r.Orgs.CreateOrg(w.ctx, w.admin, records.Org{Name: "Second"}))
 	for reason, in := range map[string]NewIncident{
 		"credential is needed": {Title: "x"},
 		"kind must be":         {Title: "x", Kind: "fire"},
@@ -69,19 +70,19 @@ func TestOutageAndExploit(t *testing.T) {
 	} {
 		w.refuses(second(w.Open(w.ctx, w.admin, w.org, in)), reason)
 	}
-	exploit := must(w.Open(w.ctx, w.admin, "", NewIncident{Title: "A false alarm", Kind: KindExploit}))
-	x := must(w.Open(w.ctx, w.admin, "", NewIncident{Title: "Down", Kind: KindOutage, Severity: "low"}))
-	must(w.Close(w.ctx, w.admin, "", exploit.ID, ""))
+	exploit := require.Value(w.Open(w.ctx, w.admin, "", NewIncident{Title: "A false alarm", Kind: KindExploit}))
+	x := require.Value(w.Open(w.ctx, w.admin, "", NewIncident{Title: "Down", Kind: KindOutage, Severity: "low"}))
+	require.Value(w.Close(w.ctx, w.admin, "", exploit.ID, ""))
 	w.counts(0, `alert WHERE rule = 'incident.update'`)
 
 	w.refuses(second(w.Contain(w.ctx, w.admin, "", x.ID, Measures{})), "names no credential")
-	must(w.Set(w.ctx, w.admin, "", x.ID, "", "critical", time.Time{}))
-	must(w.Update(w.ctx, w.admin, "", x.ID, "The disk is being replaced"))
+	require.Value(w.Set(w.ctx, w.admin, "", x.ID, "", "critical", time.Time{}))
+	require.Value(w.Update(w.ctx, w.admin, "", x.ID, "The disk is being replaced"))
 	w.counts(2, `alert WHERE summary LIKE 'Down (outage, severity critical)%'`)
-	must(w.Close(w.ctx, w.admin, "", x.ID, ""))
+	require.Value(w.Close(w.ctx, w.admin, "", x.ID, ""))
 	var report bytes.Buffer
-	ok(w.Report(w.ctx, w.admin, "", x.ID, &report))
-	if questions := must(w.Show(w.ctx, w.admin, "", x.ID)).Retrospective().Questions; !strings.HasPrefix(questions[0], "What failed") {
+	require.OK(t, w.Report(w.ctx, w.admin, "", x.ID, &report))
+	if questions := require.Value(w.Show(w.ctx, w.admin, "", x.ID)).Retrospective().Questions; !strings.HasPrefix(questions[0], "What failed") {
 		t.Errorf("the retrospective asks %q", questions)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/people"
@@ -35,13 +36,13 @@ func TestDeedsMatchBruteForce(t *testing.T) {
 		}
 		var diary, open []*deed
 		var times []time.Time
-		keys := []login{must(w.key(w.admin, "manager")), must(w.key(w.admin, "manager"))}
+		keys := []login{require.Value(w.key(w.admin, "manager")), require.Value(w.key(w.admin, "manager"))}
 		note := func(e accesslog.Event, kind accesslog.Kind) {
 			e.Kind = kind
 			w.Reach.Activity.Note(e)
 		}
 		for step := range 80 {
-			ok(w.Reach.Activity.Write(w.ctx))
+			require.OK(t, w.Reach.Activity.Write(w.ctx))
 			w.sql(`SELECT ''`) // takes over a microsecond, so no two steps share a time
 			times = append(times, w.Now())
 			by, other := pick(r, keys...), pick(r, keys...)
@@ -90,7 +91,7 @@ func TestDeedsMatchBruteForce(t *testing.T) {
 					}
 				}
 			}
-			for _, x := range must(w.Reach.Explain(w.ctx, w.admin, w.org, k.who.ID, times[since], time.Time{})).Orgs[0].Credentials {
+			for _, x := range require.Value(w.Reach.Explain(w.ctx, w.admin, w.org, k.who.ID, times[since], time.Time{})).Orgs[0].Credentials {
 				got[x.Credential] = 0
 				for _, d := range x.Did {
 					got[x.Credential] += d.Count
@@ -110,34 +111,34 @@ func TestOwnersSeeOnlyTheirOwn(t *testing.T) {
 	t.Parallel()
 	w, none := start(t), time.Time{}
 	ctx := w.ctx
-	theirs := must(w.r.Orgs.CreateOrg(ctx, root, records.Org{Profile: "plain"})).ID
-	unrelated := must(w.r.Orgs.CreateOrg(ctx, root, records.Org{})).ID
+	theirs := require.Value(w.r.Orgs.CreateOrg(ctx, root, records.Org{Profile: "plain"})).ID
+	unrelated := require.Value(w.r.Orgs.CreateOrg(ctx, root, records.Org{})).ID
 	stranger, owner, both := w.invite(root, theirs, "owner"), w.invite(w.admin, w.org, "owner"), w.invite(w.admin, w.org, "manager")
 	_, code, err := w.r.People.Invite(ctx, stranger, people.Invitation{Org: theirs, Email: "both@example.com", Role: "manager"}, 0)
-	ok(err)
-	must(w.r.People.Accept(ctx, both, code))
-	must(w.device(both, "sensor", "our-secret"))
+	require.OK(t, err)
+	require.Value(w.r.People.Accept(ctx, both, code))
+	require.Value(w.device(both, "sensor", "our-secret"))
 	_, _, err = w.r.Users.CreateUser(ctx, both, records.User{Org: theirs, Name: "their-secret"})
-	ok(err)
+	require.OK(t, err)
 	person := both.Principal.ID
 	sees := func(v any, shown string, hidden ...string) {
 		t.Helper()
-		text := string(must(json.Marshal(v)))
+		text := string(require.Value(json.Marshal(v)))
 		if !strings.Contains(text, shown) || slices.ContainsFunc(hidden, func(s string) bool { return strings.Contains(text, s) }) {
 			t.Errorf("want %q and none of %q in %s", shown, hidden, text)
 		}
 	}
-	sees(must(w.Reach.Explain(ctx, owner, w.org, person, none, none)), "our-secret", "their-secret", string(theirs))
-	sees(must(w.Reach.Explain(ctx, stranger, theirs, person, none, none)), "their-secret", "our-secret", string(w.org))
-	across := must(w.Reach.Explain(ctx, w.admin, "", person, none, none))
+	sees(require.Value(w.Reach.Explain(ctx, owner, w.org, person, none, none)), "our-secret", "their-secret", string(theirs))
+	sees(require.Value(w.Reach.Explain(ctx, stranger, theirs, person, none, none)), "their-secret", "our-secret", string(w.org))
+	across := require.Value(w.Reach.Explain(ctx, w.admin, "", person, none, none))
 	sees(across, `"withheld":true,"derived":1`, "their-secret")
 	sees(across, "our-secret")
 	w.refused(errs.Denied, second(w.Reach.Explain(ctx, owner, "", person, none, none)))
 	w.refused(errs.Denied, second(w.Reach.Explain(ctx, w.admin, theirs, person, none, none)))
 	w.refused(errs.NotFound, second(w.Reach.Explain(ctx, owner, w.org, stranger.Principal.ID, none, none)))
 
-	x := must(w.Open(ctx, owner, w.org, NewIncident{Title: "Ours", Credential: person}))
-	wide := must(w.Open(ctx, w.admin, "", NewIncident{Title: "Everywhere", Credential: person}))
+	x := require.Value(w.Open(ctx, owner, w.org, NewIncident{Title: "Ours", Credential: person}))
+	wide := require.Value(w.Open(ctx, w.admin, "", NewIncident{Title: "Everywhere", Credential: person}))
 	for _, c := range []struct {
 		a    iam.Actor
 		org  auth.OrgID
@@ -157,13 +158,13 @@ func TestOwnersSeeOnlyTheirOwn(t *testing.T) {
 		}
 	}
 
-	sees(must(w.Contain(ctx, w.admin, "", wide.ID, Measures{})), "owners of org:"+string(theirs), "their-secret", Failed)
-	sees(must(w.Show(ctx, w.admin, "", wide.ID)), string(theirs), "their-secret")
-	sees(must(w.Alerts.Alerts(ctx, stranger, theirs, "", "", 9)), "Everywhere", string(w.org))
-	sees(must(w.Alerts.Alerts(ctx, root, unrelated, "", "", 9)), "", "Everywhere")
+	sees(require.Value(w.Contain(ctx, w.admin, "", wide.ID, Measures{})), "owners of org:"+string(theirs), "their-secret", Failed)
+	sees(require.Value(w.Show(ctx, w.admin, "", wide.ID)), string(theirs), "their-secret")
+	sees(require.Value(w.Alerts.Alerts(ctx, stranger, theirs, "", "", 9)), "Everywhere", string(w.org))
+	sees(require.Value(w.Alerts.Alerts(ctx, root, unrelated, "", "", 9)), "", "Everywhere")
 	w.refused(errs.NotFound, w.r.Access.May(ctx, both, theirs, rbac.OrgRead, rbac.SomeDevices))
 
-	ok(w.r.Orgs.DeleteOrg(ctx, root, w.org))
+	require.OK(t, w.r.Orgs.DeleteOrg(ctx, root, w.org))
 	sees(w.sql(`SELECT org FROM incident_entry UNION SELECT org FROM rights_fact`), string(theirs), string(w.org))
 }
 
@@ -175,7 +176,7 @@ func (w *world) tryChanges(a iam.Actor, org auth.OrgID, id string) []error {
 // busy gives a new key n changes and n events of activity. The changes go straight into the
 // index that reach reads, because appending a million records takes minutes.
 func (w *world) busy(n int) login {
-	k := must(w.key(w.admin, "manager"))
+	k := require.Value(w.key(w.admin, "manager"))
 	w.sql(`INSERT INTO audit_search (org, seq, at, actor, noun, action, target, address, request)
 		WITH RECURSIVE c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c WHERE i < $4)
 		SELECT $1, 1000 + i, CAST($3 AS BIGINT) + i / 3, $2, 'device', 'device.describe', 'sensor:' || i, '192.0.2.66', '' FROM c`,
@@ -191,14 +192,14 @@ func (w *world) busy(n int) login {
 			What:    fmt.Sprint("t/", i%1000),
 		})
 		if i%50_000 == 0 {
-			ok(w.Reach.Activity.Write(w.ctx))
+			require.OK(w.t, w.Reach.Activity.Write(w.ctx))
 		}
 	}
 	return k
 }
 
 func (w *world) checkBusy(k login, n int64) {
-	o := must(w.Reach.Explain(w.ctx, w.admin, w.org, k.who.ID, time.Time{}, time.Time{})).Orgs[0]
+	o := require.Value(w.Reach.Explain(w.ctx, w.admin, w.org, k.who.ID, time.Time{}, time.Time{})).Orgs[0]
 	if o.Changes != n || o.Connections != n/4 || len(o.Gaps) != 1 || o.Timeline[len(o.Timeline)-1].Kind != "application.create" {
 		w.t.Fatal(o.Summary(), o.Gaps)
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/people"
@@ -15,15 +16,15 @@ func TestContainResetLinks(t *testing.T) {
 	w := start(t)
 	thief := w.invite(w.admin, w.org, "owner")
 	issue := func(a iam.Actor) people.ResetLink {
-		return must(w.r.People.IssueMemberReset(w.ctx, thief, w.org, a.Principal.ID, people.ResetScope{Password: true}))
+		return require.Value(w.r.People.IssueMemberReset(w.ctx, thief, w.org, a.Principal.ID, people.ResetScope{Password: true}))
 	}
 	taken := w.invite(w.admin, w.org, "viewer")
-	ok(w.r.People.ResetPassword(w.ctx, people.Reset{Link: issue(taken).Code, Password: secret.New("seven lamps under water")}, "192.0.2.9", "test"))
+	require.OK(t, w.r.People.ResetPassword(w.ctx, people.Reset{Link: issue(taken).Code, Password: secret.New("seven lamps under water")}, "192.0.2.9", "test"))
 	open := issue(w.invite(w.admin, w.org, "viewer"))
 
-	x := must(w.Open(w.ctx, w.admin, w.org, NewIncident{Title: "Stolen session", Credential: "person:" + thief.Principal.ID}))
+	x := require.Value(w.Open(w.ctx, w.admin, w.org, NewIncident{Title: "Stolen session", Credential: "person:" + thief.Principal.ID}))
 	var stopped []string
-	for _, step := range must(w.Contain(w.ctx, w.admin, w.org, x.ID, Measures{})).Steps {
+	for _, step := range require.Value(w.Contain(w.ctx, w.admin, w.org, x.ID, Measures{})).Steps {
 		stopped = append(stopped, step.Credential)
 	}
 	for _, want := range []string{"reset-link:" + open.ID, "person:" + taken.Principal.ID} {

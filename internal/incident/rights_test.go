@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/timeset"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/ledger"
@@ -63,15 +64,15 @@ func (h *history) fleetChanges() {
 	groups := func() []string {
 		return pick(h.Rand, nil, []string{"g"}, []string{"gw_def_res_grp:" + string(org) + ":hub:g"})
 	}
-	must(r.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: org, ID: "hub", Class: records.ClassGateway}))
-	ok(create())
+	require.Value(r.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: org, ID: "hub", Class: records.ClassGateway}))
+	require.OK(h.t, create())
 	h.ann = h.invite(h.admin, org, "manager")
-	first := must(h.key(h.ann, "manager"))
-	h.keys = []login{first, must(h.key(first.actor(), "PD_STANDARD_APP")), must(h.key(h.admin, "PD_STANDARD_APP"))}
-	must(r.Members.PutService(ctx, root, records.Service{Org: org, ID: "robot", Role: "manager"}))
+	first := require.Value(h.key(h.ann, "manager"))
+	h.keys = []login{first, require.Value(h.key(first.actor(), "PD_STANDARD_APP")), require.Value(h.key(h.admin, "PD_STANDARD_APP"))}
+	require.Value(r.Members.PutService(ctx, root, records.Service{Org: org, ID: "robot", Role: "manager"}))
 	robot := auth.Principal{Org: org, Kind: auth.Service, ID: "robot"}
 	app, token, err := r.Applications.CreateApplication(ctx, h.admin, records.Application{Org: org, Name: "key", Role: "manager", Maker: robot})
-	ok(err)
+	require.OK(h.t, err)
 	h.keys = append(h.keys, login{app.Principal(), first.client, token})
 	for i, k := range h.keys {
 		h.logins[fmt.Sprint("key", i)] = k
@@ -135,8 +136,8 @@ func (h *history) fleetChanges() {
 			return second(r.Locks.CreateLock(ctx, root, l))
 		},
 		func() error {
-			for _, l := range append(must(r.Locks.Locks(ctx, root, org)), must(r.Locks.Locks(ctx, root, ""))...) {
-				ok(r.Locks.DeleteLock(ctx, root, l.Org, l.ID))
+			for _, l := range append(require.Value(r.Locks.Locks(ctx, root, org)), require.Value(r.Locks.Locks(ctx, root, ""))...) {
+				require.OK(h.t, r.Locks.DeleteLock(ctx, root, l.Org, l.ID))
 			}
 			return nil
 		})
@@ -144,9 +145,9 @@ func (h *history) fleetChanges() {
 
 func (h *history) userChanges() {
 	r, ctx := h.r, h.ctx
-	org := must(r.Orgs.CreateOrg(ctx, root, records.Org{Profile: "plain"})).ID
+	org := require.Value(r.Orgs.CreateOrg(ctx, root, records.Org{Profile: "plain"})).ID
 	u, token, err := r.Users.CreateUser(ctx, root, records.User{Org: org, Name: "lamp"})
-	ok(err)
+	require.OK(h.t, err)
 	h.logins["lamp"] = login{u.Principal(), "lamp", token}
 	rules := func() (all []records.Rule) {
 		for range h.IntN(6) {
@@ -185,7 +186,7 @@ func (h *history) tryAll(into map[auth.Principal][]attempt) {
 		g := h.connect(l)
 		for _, name := range topics {
 			for _, action := range []auth.Action{auth.Publish, auth.Receive} {
-				into[l.who] = append(into[l.who], attempt{at, action.String(), name, g != nil && g.Allow(action, must(topic.ParseName(name))) == nil})
+				into[l.who] = append(into[l.who], attempt{at, action.String(), name, g != nil && g.Allow(action, require.Value(topic.ParseName(name))) == nil})
 			}
 		}
 	}
@@ -197,7 +198,9 @@ func (h *history) tryAll(into map[auth.Principal][]attempt) {
 }
 
 func (a attempt) allowedBy(r ledger.Right) bool {
-	matches := func(filter string) bool { return must(topic.ParseFilter(filter)).Match(must(topic.ParseName(a.what))) }
+	matches := func(filter string) bool {
+		return require.Value(topic.ParseFilter(filter)).Match(require.Value(topic.ParseName(a.what)))
+	}
 	return r.Action == a.action && slices.ContainsFunc(r.When, func(p timeset.Period) bool { return !a.at.Before(p.From) && a.at.Before(p.Until) }) &&
 		matches(r.What) && !slices.ContainsFunc(r.Except, matches)
 }
@@ -221,7 +224,7 @@ func TestRightsMatchBruteForce(t *testing.T) {
 		allowed := map[auth.Kind]bool{}
 		for _, since := range []time.Time{began, began.Add(time.Duration(h.IntN(59)) * time.Hour)} {
 			for who, all := range attempts {
-				could := must(h.Reach.Explain(h.ctx, root, who.Org, exposure.Name(who), since, time.Time{})).Orgs[0].Credentials[0].Could
+				could := require.Value(h.Reach.Explain(h.ctx, root, who.Org, exposure.Name(who), since, time.Time{})).Orgs[0].Credentials[0].Could
 				for _, a := range all {
 					allowed[who.Kind] = allowed[who.Kind] || a.allowed
 					if got := slices.ContainsFunc(could, a.allowedBy); got != (a.allowed && a.at.After(since)) {
@@ -241,8 +244,8 @@ func TestRightsFromBeforeTheLedger(t *testing.T) {
 	w := start(t)
 	w.sql(`DELETE FROM rights_fact`)
 	w.ahead = time.Hour
-	ok(w.r.Ledger.RecordRights(w.ctx))
-	o := must(w.Reach.Explain(w.ctx, w.admin, w.org, "sensor-1", time.Time{}, time.Time{})).Orgs[0]
+	require.OK(t, w.r.Ledger.RecordRights(w.ctx))
+	o := require.Value(w.Reach.Explain(w.ctx, w.admin, w.org, "sensor-1", time.Time{}, time.Time{})).Orgs[0]
 	if len(o.Credentials[0].Could) == 0 || len(o.Gaps) != 2 || !strings.HasPrefix(o.Gaps[0], "Rights before") {
 		t.Errorf("%+v", o)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/mail"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/applications"
@@ -62,18 +63,6 @@ type world struct {
 	ahead time.Duration
 }
 
-// must returns v. An error panics, which fails the test with the caller's line in the trace.
-func must[T any](v T, err error) T {
-	ok(err)
-	return v
-}
-
-func ok(err error) {
-	if err != nil {
-		panic(err)
-	}
-}
-
 // declared are the resources that these tests use. The catalog of them all imports this package.
 var declared = slices.Concat(
 	Resources, alert.Resources, applications.Resources, artifact.Resources, authorities.Resources, branding.Resources,
@@ -88,10 +77,10 @@ func start(t testing.TB) *world {
 	base := registrytest.Open(t, t.TempDir(), registry.Config{DeleteOrgRows: DeleteAll, Now: now})
 	db, log, ring := base.DB, base.Log, base.Ring
 	w.r = base.Registry
-	first := must(w.r.Bootstrap(ctx))
+	first := require.Value(w.r.Bootstrap(ctx))
 	w.org, w.admin = first.Org.ID, iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: first.Administrator.ID}, Admin: true}
 	url := func() string { return "https://keepmq.example" }
-	sender := must(mail.New(mail.Config{Server: "127.0.0.1:1", From: "keepmq@example.com"})) // never run, so mail only queues
+	sender := require.Value(mail.New(mail.Config{Server: "127.0.0.1:1", From: "keepmq@example.com"})) // never run, so mail only queues
 	w.Service = New(Config{DB: db, Ring: ring, Registry: w.r, Audit: base.Audit, Log: log, Now: now, Server: url,
 		Post: mailqueue.New(mailqueue.Config{DB: db, Ring: ring, Mail: sender, Server: url, Log: log, Now: now}),
 		Alerts: alert.New(alert.Config{
@@ -124,8 +113,8 @@ func start(t testing.TB) *world {
 
 // sql runs a statement and returns its one column.
 func (w *world) sql(q string, args ...any) (all []string) {
-	ok(sealed.Unseal(w.ctx, w.DB))
-	ok(w.DB.Update(store.ForAll(w.ctx), func(tx *store.Tx) (err error) {
+	require.OK(w.t, sealed.Unseal(w.ctx, w.DB))
+	require.OK(w.t, w.DB.Update(store.ForAll(w.ctx), func(tx *store.Tx) (err error) {
 		all, err = store.Column[string](w.ctx, tx, q, args...)
 		return err
 	}))
@@ -135,9 +124,9 @@ func (w *world) sql(q string, args ...any) (all []string) {
 // invite makes a new member of org.
 func (w *world) invite(by iam.Actor, org auth.OrgID, role string) iam.Actor {
 	_, code, err := w.r.People.Invite(w.ctx, by, people.Invitation{Org: org, Email: strings.ToLower(rand.Text()) + "@example.com", Role: role}, 0)
-	ok(err)
+	require.OK(w.t, err)
 	_, a, err := w.r.People.Enter(w.ctx, code, "Ann", "cli", "192.0.2.1", "test")
-	ok(err)
+	require.OK(w.t, err)
 	return a
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/incident/exposure"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -11,15 +12,15 @@ import (
 func TestPlanNamesWhatItCannotShut(t *testing.T) {
 	w := start(t)
 	thief := w.invite(w.admin, w.org, "owner")
-	ok(w.DB.Update(store.ForAll(w.ctx), func(tx *store.Tx) error {
+	require.OK(t, w.DB.Update(store.ForAll(w.ctx), func(tx *store.Tx) error {
 		for _, action := range []string{"org.export", "alert.emails", "org.brand", "later.release"} {
-			ok(thief.Record(w.ctx, tx, w.org, action, "x", nil))
+			require.OK(t, thief.Record(w.ctx, tx, w.org, action, "x", nil))
 		}
 		return nil
 	}))
-	x := must(w.Open(w.ctx, w.admin, w.org, NewIncident{Title: "Stolen session", Credential: exposure.Name(thief.Principal)}))
+	x := require.Value(w.Open(w.ctx, w.admin, w.org, NewIncident{Title: "Stolen session", Credential: exposure.Name(thief.Principal)}))
 	var got []string
-	for _, step := range must(w.Contain(w.ctx, w.admin, w.org, x.ID, Measures{DryRun: true})).Steps {
+	for _, step := range require.Value(w.Contain(w.ctx, w.admin, w.org, x.ID, Measures{DryRun: true})).Steps {
 		if step.State == Manual && step.Action != password {
 			got = append(got, step.Action+" "+step.Credential)
 		}

@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestEscape(t *testing.T) {
@@ -90,9 +92,7 @@ func checkText(t *testing.T, text string) {
 	}
 
 	object, err := json.Marshal(map[string][]string{text: {"", text}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	cell = EscapeJSON(string(object))
 	checkNoFormula(t, cell)
 	if back := UnescapeJSON(cell); back != string(object) {
@@ -112,9 +112,7 @@ func checkText(t *testing.T, text string) {
 func checkNoFormula(t *testing.T, cell string) {
 	t.Helper()
 	var row strings.Builder
-	if err := csv.NewWriter(&row).WriteAll([][]string{{"before", cell, "after"}}); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, csv.NewWriter(&row).WriteAll([][]string{{"before", cell, "after"}}))
 	for _, separator := range ",;\t| " {
 		parts := strings.FieldsFunc(row.String(), func(c rune) bool { return c == separator || c == '\n' || c == '\r' })
 		for _, part := range parts {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestOpen(t *testing.T) {
@@ -66,9 +67,7 @@ func TestNextMatchesWalk(t *testing.T) {
 		{"Europe/Berlin", "2040-12-31 12"}, // ZoneBounds may end a leap year a day early
 	} {
 		at, err := time.Parse("2006-01-02 15", change.at)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		for range 300 {
 			var periods []string
 			for range 1 + random.IntN(2) {

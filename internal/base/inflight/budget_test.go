@@ -14,6 +14,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // fill admits requests of a caller until one is refused, and returns their tickets.
@@ -59,9 +61,7 @@ func TestWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, who, size := New(32, 0), Caller{"a", "key"}, int64(1<<30) // more than the whole budget
 		release, err := b.Reserve(t.Context(), who, size)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		start := time.Now()
 		if _, err := b.Reserve(t.Context(), who, size); !errors.Is(err, ErrShare) || time.Since(start) != maxWait {
 			t.Errorf("over its share: %v after %v", err, time.Since(start))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/test/framework/mailbox"
 )
@@ -21,12 +22,12 @@ func withOAuth(t *testing.T, edit func(*Config)) (*Sender, *mailbox.TokenService
 	box := mailbox.New(t, mailbox.Options{})
 	tokens := box.RequireOAuth(t)
 	ca, err := os.ReadFile(box.CA(t))
-	must(t, err)
+	require.OK(t, err)
 	c := Config{Server: box.Addr, Username: "keepmq@example.com", From: "keepmq@example.com", Roots: box.Roots, TokenCA: ca,
 		OAuth: OAuthClient{TokenURL: tokens.URL, ClientID: mailbox.ClientID}, ClientSecret: secret.New(mailbox.ClientSecret)}
 	edit(&c)
 	s, err := New(c)
-	must(t, err)
+	require.OK(t, err)
 	return s, tokens
 }
 
@@ -74,7 +75,7 @@ func TestRejectedTokenIsNotUsedAgain(t *testing.T) {
 	if errs.CodeOf(err) != errs.Unavailable || !strings.Contains(Explain(err), "rejects the OAuth token (535)") || strings.Contains(err.Error(), "token-0") {
 		t.Errorf("got %v", err)
 	}
-	must(t, s.Deliver(t.Context(), "ops@example.com", message))
+	require.OK(t, s.Deliver(t.Context(), "ops@example.com", message))
 	if got := tokens.Issued(); !slices.Equal(got, []string{"smtp send", "smtp send"}) {
 		t.Errorf("issued for %q", got)
 	}

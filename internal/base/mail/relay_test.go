@@ -14,6 +14,7 @@ import (
 	gomail "github.com/wneessen/go-mail"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/mailbox"
 )
 
@@ -54,7 +55,7 @@ func TestGreeting(t *testing.T) {
 		box := mailbox.New(t, mailbox.Options{})
 		s := sender(t, box, false)
 		s.Domain = func() string { return domain }
-		must(t, s.Deliver(t.Context(), "ops@example.com", message))
+		require.OK(t, s.Deliver(t.Context(), "ops@example.com", message))
 		if got := box.Clear()[0]; got != "EHLO "+want {
 			t.Errorf("%q: %s", domain, got)
 		}
@@ -70,22 +71,22 @@ func (s *slots) waiters() int {
 func TestConnectionsAreLimited(t *testing.T) {
 	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	require.OK(t, err)
 	defer silent.Close()
 	s, err := New(Config{Server: silent.Addr().String(), From: "keepmq@example.com"})
-	must(t, err)
+	require.OK(t, err)
 	var senders sync.WaitGroup
 	defer senders.Wait()
 	for range DefaultConnections {
 		senders.Go(func() { _ = s.Deliver(t.Context(), "ops@example.com", message) }) // it fails when the test hangs up
 		conn, err := silent.Accept()
-		must(t, err)
+		require.OK(t, err)
 		defer conn.Close()
 	}
 
 	// Neither an e-mail nor a test of new settings for that server gets a further connection.
 	trial, err := New(s.Config())
-	must(t, err)
+	require.OK(t, err)
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	for _, err := range []error{s.Deliver(ended, "ops@example.com", message), s.Try(ended, trial, "ops@example.com", message)} {
@@ -99,16 +100,16 @@ func TestConnectionsAreLimited(t *testing.T) {
 	wider := sender(t, box, false).Config()
 	wider.Connections = DefaultConnections + 1
 	other, err := New(wider)
-	must(t, err)
+	require.OK(t, err)
 	s.Use(other)
-	must(t, s.Deliver(t.Context(), "ops@example.com", message))
+	require.OK(t, s.Deliver(t.Context(), "ops@example.com", message))
 }
 
 func TestWaitingHasNoTimeoutAndKeepsTheOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, err := New(Config{Server: "127.0.0.1:1", From: "keepmq@example.com", Connections: 1})
-		must(t, err)
-		must(t, s.slots.acquire(t.Context()))
+		require.OK(t, err)
+		require.OK(t, s.slots.acquire(t.Context()))
 		var order []int
 		for i := range 3 {
 			go func() {

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -31,9 +33,7 @@ type port struct {
 
 func openPort(t *testing.T, maxPending int) *port {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	p := &port{t: t}
 	log := slog.New(slog.NewTextHandler(&p.log, nil))
 	p.Listener = Listen(ln, Config{Trusted: []netip.Prefix{netip.MustParsePrefix(trusted + "/32")}, MaxPending: maxPending, Log: log})
@@ -46,9 +46,7 @@ func (p *port) send(from, data string) net.Conn {
 	p.t.Helper()
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
 	nc, err := dialer.Dial("tcp", p.Addr().String())
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	require.OK(p.t, err)
 	p.t.Cleanup(func() { nc.Close() })
 	if _, err := io.WriteString(nc, data); err != nil {
 		p.t.Fatal(err)
@@ -60,9 +58,7 @@ func (p *port) send(from, data string) net.Conn {
 func (p *port) expect(client, data string) net.Conn {
 	p.t.Helper()
 	nc, err := p.Accept()
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	require.OK(p.t, err)
 	p.t.Cleanup(func() { nc.Close() })
 	got := make([]byte, len(data))
 	_, err = io.ReadFull(nc, got)
@@ -131,9 +127,7 @@ func TestInvalidHeaderClosesTheConnection(t *testing.T) {
 func TestHealthCheckWithoutDataIsNotLogged(t *testing.T) {
 	p := openPort(t, 16)
 	check := p.send(trusted, "")
-	if err := check.(*net.TCPConn).CloseWrite(); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, check.(*net.TCPConn).CloseWrite())
 	expectClosed(t, check)
 	p.expectLog("\n", 0)
 }

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // A Page is a page of Markdown that is being written.
@@ -119,9 +121,7 @@ func firstDifference(have, want string) string {
 func repository(t *testing.T) string {
 	t.Helper()
 	folder, err := os.Getwd()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	for folder != filepath.Dir(folder) {
 		if _, err := os.Stat(filepath.Join(folder, "go.mod")); err == nil {
 			return folder

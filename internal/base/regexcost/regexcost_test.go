@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestOf(t *testing.T) {
@@ -33,9 +35,7 @@ func TestOf(t *testing.T) {
 func TestCostCoversMemory(t *testing.T) {
 	for _, pattern := range []string{`.{1000}`, `^\pL{900}$`, `^[a-z]{1,400}$`, strings.Repeat(`(a?)`, 300)} {
 		cost, err := Of(pattern, 1_000_000)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		var before, after runtime.MemStats
 		runtime.GC()
 		runtime.ReadMemStats(&before)

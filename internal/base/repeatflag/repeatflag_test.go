@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/spf13/pflag"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestResolve(t *testing.T) {
@@ -25,9 +27,7 @@ func TestResolve(t *testing.T) {
 		flags.Bool("quiet", false, "")
 		Join(flags, "days", ",")
 		Advise(flags, "make two", "at")
-		if err := flags.Parse(strings.Fields(line)); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, flags.Parse(strings.Fields(line)))
 		err := Resolve(flags, strings.Fields(line))
 		got := fmt.Sprintf("%s %s %v", *at, *days, *to)
 		if err != nil {

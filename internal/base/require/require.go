@@ -26,8 +26,8 @@ type T interface {
 
 // OK ends the test if err is not nil.
 func OK(t T, err error) {
-	t.Helper()
 	if err != nil {
+		t.Helper() // only here, because it is too slow for the loop of a benchmark
 		t.Fatalf("%v", err)
 	}
 }
@@ -43,11 +43,11 @@ func Value[V any](value V, err error) V {
 }
 
 // Eventually waits until done returns true, and ends the test if that takes longer than timeout.
-// The condition completes the message "timed out waiting until ...".
+// The failure message names the condition.
 func Eventually(t T, timeout time.Duration, condition string, done func() bool) {
 	t.Helper()
 	if !Poll(timeout, done) {
-		t.Fatalf("timed out after %v waiting until %s", timeout, condition)
+		t.Fatalf("timed out after %v waiting for %q", timeout, condition)
 	}
 }
 
@@ -55,7 +55,7 @@ func Eventually(t T, timeout time.Duration, condition string, done func() bool) 
 func EventuallyOK(t T, timeout time.Duration, condition string, try func() error) {
 	t.Helper()
 	if err := Retry(timeout, try); err != nil {
-		t.Fatalf("timed out after %v waiting until %s: %v", timeout, condition, err)
+		t.Fatalf("timed out after %v waiting for %q: %v", timeout, condition, err)
 	}
 }
 

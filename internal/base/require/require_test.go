@@ -79,7 +79,7 @@ func TestEventually(t *testing.T) {
 
 		var r recorder
 		require.Eventually(&r, time.Second, "the queue is empty", func() bool { return false })
-		if want := "timed out after 1s waiting until the queue is empty"; r.failure != want {
+		if want := `timed out after 1s waiting for "the queue is empty"`; r.failure != want {
 			t.Errorf("got the failure %q, want %q", r.failure, want)
 		}
 	})
@@ -96,7 +96,7 @@ func TestEventuallyOK(t *testing.T) {
 		}
 		var r recorder
 		require.EventuallyOK(&r, time.Second, "the server listens", connect)
-		if want := "timed out after 1s waiting until the server listens: refused at 1s"; r.failure != want {
+		if want := `timed out after 1s waiting for "the server listens": refused at 1s`; r.failure != want {
 			t.Errorf("got the failure %q, want %q", r.failure, want)
 		}
 		require.EventuallyOK(t, time.Minute, "the server listens", connect)

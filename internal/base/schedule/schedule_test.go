@@ -8,14 +8,13 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func mustParse(t *testing.T, s Spec) Schedule {
 	t.Helper()
 	x, err := Parse(s)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	return x
 }
 

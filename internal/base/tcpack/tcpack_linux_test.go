@@ -6,25 +6,21 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // filled returns the ends of a connection whose sender has more queued than the receiver has room for.
 func filled(t *testing.T) (sender, receiver net.Conn) {
 	t.Helper()
 	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	defer ln.Close()
 	receiver, err = new(net.Dialer).DialContext(t.Context(), "tcp", ln.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	t.Cleanup(func() { receiver.Close() })
 	sender, err = ln.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	t.Cleanup(func() { sender.Close() })
 	_ = sender.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
 	_, err = sender.Write(make([]byte, 64<<20))

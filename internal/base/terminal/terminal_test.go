@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"slices"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 var outputs = map[string]string{
@@ -26,9 +28,7 @@ func write(t *testing.T, w *Writer, text string, size int) {
 			t.Fatalf("wrote %d of %d bytes: %v", n, len(piece), err)
 		}
 	}
-	if err := w.Flush(); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, w.Flush())
 }
 
 func TestTerminalGetsNoControlCodes(t *testing.T) {
@@ -47,9 +47,7 @@ func TestPipeGetsEveryByte(t *testing.T) {
 	for text := range outputs {
 		var pipe bytes.Buffer
 		w := NewWriter(&pipe)
-		if err := w.ClearScreen(); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, w.ClearScreen())
 		write(t, w, text, 1)
 		if pipe.String() != text {
 			t.Errorf("%q became %q", text, pipe.String())
@@ -61,9 +59,7 @@ func TestPipeGetsEveryByte(t *testing.T) {
 func TestJSONKeepsItsMeaning(t *testing.T) {
 	const text = "\\\x7f\u009b\u202e\U0010ffff"
 	encoded, err := json.Marshal(text)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	var decoded string
 	if err := json.Unmarshal(Escape(encoded), &decoded); err != nil || decoded != text {
 		t.Errorf("%s means %q: %v", Escape(encoded), decoded, err)

@@ -5,13 +5,13 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestCacheIsInTheRepositoryAndOnThePath(t *testing.T) {
 	want, err := filepath.Abs("../../../bin/test/debian")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	if Cache != want {
 		t.Errorf("Cache is %s, want %s", Cache, want)
 	}
@@ -26,12 +26,8 @@ func TestFind(t *testing.T) {
 	Cache = t.TempDir()
 	for _, name := range []string{"bin/toold", "root/usr/sbin/toold", "root/usr/lib/tool/15/tool.so", "root/usr/lib/tool/16/tool.so"} {
 		file := filepath.Join(Cache, name)
-		if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(file, nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, os.MkdirAll(filepath.Dir(file), 0o700))
+		require.OK(t, os.WriteFile(file, nil, 0o600))
 	}
 	for name, want := range map[string]string{
 		"toold":                   Cache + "/bin/toold",

@@ -10,14 +10,9 @@ import (
 	"testing"
 	"testing/fstest"
 	"time"
-)
 
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
+	"github.com/keepmq/keepmq/internal/base/require"
+)
 
 var winter = time.Date(2027, 1, 15, 12, 0, 0, 0, time.UTC)
 
@@ -29,11 +24,9 @@ func machine(t *testing.T, release string) string {
 	folder := t.TempDir()
 	files := fstest.MapFS{
 		"tzdata.zi":         {Data: []byte("# version " + release + "\n")},
-		"America/Vancouver": {Data: must(read(sourcesWith(folder), "America/Los_Angeles"))},
+		"America/Vancouver": {Data: require.Value(read(sourcesWith(folder), "America/Los_Angeles"))},
 	}
-	if err := os.CopyFS(folder, files); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, os.CopyFS(folder, files))
 	return folder
 }
 
@@ -43,8 +36,8 @@ func TestRegionsThatChangedIn2026(t *testing.T) {
 		"America/Vancouver": "-07:00", "Canada/Pacific": "-07:00", "America/Edmonton": "-06:00", "Africa/Casablanca": "+00:00",
 		"Europe/Berlin": "+01:00", "posix/America/Edmonton": "-06:00",
 	} {
-		withoutFiles := must(load(sourcesWith(t.TempDir()), name))
-		for _, zone := range []*time.Location{must(Load(name)), withoutFiles} {
+		withoutFiles := require.Value(load(sourcesWith(t.TempDir()), name))
+		for _, zone := range []*time.Location{require.Value(Load(name)), withoutFiles} {
 			if got := offsetOf(zone); got != want || zone.String() != name {
 				t.Errorf("%s is %s at %s, want %s", name, zone, got, want)
 			}
@@ -56,10 +49,10 @@ func TestTheLaterReleaseWins(t *testing.T) {
 	t.Parallel()
 	for release, want := range map[string]string{"2025b": "-07:00", Release(): "-07:00", "unknown": "-07:00", "2999a": "-08:00"} {
 		from := sourcesWith(machine(t, release))
-		if got := offsetOf(must(load(from, "America/Vancouver"))); got != want {
+		if got := offsetOf(require.Value(load(from, "America/Vancouver"))); got != want {
 			t.Errorf("with the machine's %s, Vancouver is at %s, want %s", release, got, want)
 		}
-		if got := offsetOf(must(load(from, "Asia/Tokyo"))); got != "+09:00" {
+		if got := offsetOf(require.Value(load(from, "Asia/Tokyo"))); got != "+09:00" {
 			t.Errorf("with the machine's %s, a zone that it lacks is at %s", release, got)
 		}
 	}
@@ -72,7 +65,7 @@ func TestNames(t *testing.T) {
 			t.Errorf("%q is a zone", name)
 		}
 	}
-	if must(Load("")) != time.UTC || must(Load("UTC")) != time.UTC {
+	if require.Value(Load("")) != time.UTC || require.Value(Load("UTC")) != time.UTC {
 		t.Error("UTC is not time.UTC")
 	}
 }
@@ -92,7 +85,7 @@ func TestReleaseChecksTheAge(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("the script needs bash")
 	}
-	renewed := must(strconv.ParseInt(strings.Fields(releaseFile)[1], 10, 64))
+	renewed := require.Value(strconv.ParseInt(strings.Fields(releaseFile)[1], 10, 64))
 	for _, c := range []struct {
 		days          int64
 		machine, want string

@@ -5,24 +5,19 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/nameset"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
 func TestDeviceRulesCrossTheLink(t *testing.T) {
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	var names []string
 	for i := range largeSet {
 		names = append(names, fmt.Sprint("t:", i))
 	}
 	filter, err := topic.ParseFilter("iot-2/type/+/id/+/mon")
-	must(err)
+	require.OK(t, err)
 	rules := auth.DeviceRules{Rules: []auth.Rule{{Action: auth.Receive, Filter: filter}}}
 	rules.Devices = nameset.Union{nameset.Of("t:a:b"), nameset.Of(names...)}
 	original := auth.NewGrant(auth.Spec{PerDevice: []auth.DeviceRules{rules}})
@@ -32,22 +27,22 @@ func TestDeviceRulesCrossTheLink(t *testing.T) {
 		sent := verdict{Grant: new(original.Spec())}
 		p.packDeviceRules(&sent)
 		encoded, err := rpc.Marshal(sent)
-		must(err)
+		require.OK(t, err)
 		if current && len(encoded) > largeSet {
 			t.Errorf("a verdict has %d bytes", len(encoded))
 		}
 		got, err := rpc.Unmarshal[verdict](encoded)
-		must(err)
+		require.OK(t, err)
 		if !current {
 			got.Grant.PerDevice = nil
 		}
 		var u grantDecoder
 		u.sets.sets = p.sets.sets // as if fetched
-		must(u.unpackDeviceRules(t.Context(), nil, got))
+		require.OK(t, u.unpackDeviceRules(t.Context(), nil, got))
 		grant := auth.NewGrant(*got.Grant)
 		for device, want := range map[string]bool{"t/id/4999": true, "t/id/a:b": true, "t/id/5000": false, "t:a/id/b": false, "u/id/1": false} {
 			name, err := topic.ParseName("iot-2/type/" + device + "/mon")
-			must(err)
+			require.OK(t, err)
 			if grant.Receives(name) != want || original.Receives(name) != want {
 				t.Errorf("current release %v: wrong about %s", current, device)
 			}

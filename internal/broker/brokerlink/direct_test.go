@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -26,9 +27,7 @@ func TestDirectIsSentByOneFront(t *testing.T) {
 		h.clients.connected(h.peers[name], broker.Connect{Client: name})
 	}
 	name, err := topic.ParseName("cmd/pump")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	check := func(want broker.Outcome) {
 		t.Helper()
 		got, err := h.SendDirect(t.Context(), broker.Direct{Topic: name})

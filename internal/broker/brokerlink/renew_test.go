@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -42,9 +43,7 @@ func TestRenewSome(t *testing.T) {
 			f.extend(f.link, pong{}, leaseTime)
 			for refs := []auth.Ref{{Client: "good"}, {Client: "revoked"}, {Client: "slow"}, {Client: "last"}}; len(refs) > 0; got += "| " {
 				answers, err := f.renewSome(t.Context(), refs)
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.OK(t, err)
 				for _, a := range answers {
 					if a.Err != nil {
 						got += errs.Message(a.Err) + " "

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -51,9 +52,7 @@ func linkStoreless(t *testing.T, h *Hub, name string, m *rpc.Mux) *rpc.Conn {
 	synctest.Wait()
 	_, pingErr := ping.Call(t.Context(), conn, pingOf{})
 	_, err := report.Call(t.Context(), conn, []fact{{Connected: &broker.Connect{Who: device(name)}}})
-	if err := errors.Join(pingErr, err); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, errors.Join(pingErr, err))
 	return conn
 }
 

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // Trimming after every read loses no byte, and a trimmed ticket resumes as the same client.
@@ -30,9 +32,7 @@ func TestTrimmedConnectionsWork(t *testing.T) {
 		}
 		theirs := &tls.Config{RootCAs: roots, ServerName: "example.com", Certificates: ours.Certificates, ClientSessionCache: tls.NewLRUClientSessionCache(1)}
 		l, err := tls.Listen("tcp", "127.0.0.1:0", ours)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		for _, certificates := range []int{3, 1} {
 			var sender sync.WaitGroup
 			sender.Go(func() {
@@ -44,9 +44,7 @@ func TestTrimmedConnectionsWork(t *testing.T) {
 				}
 			})
 			nc, err := l.Accept()
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.OK(t, err)
 			c := nc.(*tls.Conn)
 			err = c.Handshake()
 			if len(c.ConnectionState().PeerCertificates) != certificates {

@@ -5,14 +5,16 @@ import (
 	"testing"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // A node can get a new replica of a group that it had before. Members that missed that still take it for the old one.
 func TestEmptyReplicaNeitherVotesNorObeysOldLeaders(t *testing.T) {
 	dir := t.TempDir()
-	must(t, Create(dir, 7))
+	require.OK(t, Create(dir, 7))
 	g, err := Open(Config{Node: 1, Dir: dir, Log: slog.New(slog.DiscardHandler), Open: func(string) (Machine, error) { return &counter{}, nil }})
-	must(t, err)
+	require.OK(t, err)
 	defer g.Close()
 	for _, kind := range []pb.MessageType{pb.MsgPreVote, pb.MsgVote} {
 		if g.accepts(&pb.Message{Type: &kind, Term: new(uint64(9))}) {

@@ -25,16 +25,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/raftlog"
 )
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // A counter counts changes, and forgets those after the last Sync. Each change carries
 // the count that its leader expected, so a lost, doubled or stale change fails the test.
@@ -110,12 +104,12 @@ func newWorld(t *testing.T) *world {
 	for id := range uint64(3) {
 		w.nodes = append(w.nodes, &testNode{w: w, id: id + 1, dir: t.TempDir()})
 	}
-	must(t, errors.Join(Found(w.nodes[0].dir, []uint64{1}, func(string) error { return nil }), Create(w.nodes[1].dir, 0), Create(w.nodes[2].dir, 0)))
+	require.OK(t, errors.Join(Found(w.nodes[0].dir, []uint64{1}, func(string) error { return nil }), Create(w.nodes[1].dir, 0), Create(w.nodes[2].dir, 0)))
 	for _, n := range w.nodes {
 		n.start()
 		t.Cleanup(n.kill)
 	}
-	w.until("three voters", func() bool {
+	require.Eventually(t, time.Minute, "three voters", func() bool {
 		w.nodes[0].group.Load().Reconcile([]uint64{1, 2, 3})
 		s, _ := w.nodes[0].group.Load().Status()
 		return len(s.Voters) == 3
@@ -123,20 +117,11 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-func (w *world) until(what string, done func() bool) {
-	w.t.Helper()
-	for began := time.Now(); !done(); time.Sleep(tick) {
-		if time.Since(began) > time.Minute {
-			w.t.Fatal("waiting for", what)
-		}
-	}
-}
-
 // progress waits until these nodes have a change from after the call.
 func (w *world) progress(nodes ...*testNode) {
 	w.t.Helper()
 	before := w.acked.Load()
-	w.until("progress", func() bool {
+	require.Eventually(w.t, time.Minute, "progress", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *testNode) bool { return n.state.Load().count() <= before+1 })
 	})
 	for _, n := range nodes {
@@ -185,7 +170,7 @@ func (n *testNode) start() {
 			}
 			return io.ErrClosedPipe
 		}})
-	must(n.w.t, err)
+	require.OK(n.w.t, err)
 	n.group.Store(g)
 	n.ended = make(chan error, 1)
 	go func() { n.ended <- g.Run(context.Background()) }()
@@ -266,7 +251,7 @@ func TestDelayedHandOverOverlapsNoLease(t *testing.T) {
 		w.progress(w.nodes...)
 		w.delaying.Store(true)
 		w.nodes[0].group.Load().HandOver(2)
-		w.until("the order to take over", func() bool { return w.delayed.Load() != nil })
+		require.Eventually(t, time.Minute, "the order to take over", func() bool { return w.delayed.Load() != nil })
 		w.progress(w.nodes...)
 		w.nodes[0].cut.Store(true)
 		w.nodes[1].group.Load().Step(w.delayed.Load())
@@ -303,7 +288,7 @@ func TestOldCopyOfFolderStops(t *testing.T) {
 		w := newWorld(t)
 		n, old := w.nodes[2], t.TempDir()
 		synctest.Wait()
-		must(t, os.CopyFS(old, os.DirFS(n.dir)))
+		require.OK(t, os.CopyFS(old, os.DirFS(n.dir)))
 		w.progress(w.nodes...)
 		n.kill()
 		n.dir = old
@@ -323,7 +308,7 @@ func TestRecover(t *testing.T) {
 			n.kill()
 		}
 		n := w.nodes[1]
-		must(t, Recover([]string{n.dir}, n.id, func() error { return nil }))
+		require.OK(t, Recover([]string{n.dir}, n.id, func() error { return nil }))
 		n.start()
 		w.progress(n)
 	})
@@ -332,10 +317,10 @@ func TestRecover(t *testing.T) {
 // A copy of the state may include changes whose entries never arrived.
 func TestRecoverContinuesAfterTheCopiedState(t *testing.T) {
 	dir := t.TempDir()
-	must(t, Found(dir, []uint64{1, 2}, func(state string) error { return os.WriteFile(filepath.Join(state, reachFile), []byte("9"), 0o600) }))
-	must(t, Recover([]string{dir}, 2, func() error { return nil }))
+	require.OK(t, Found(dir, []uint64{1, 2}, func(state string) error { return os.WriteFile(filepath.Join(state, reachFile), []byte("9"), 0o600) }))
+	require.OK(t, Recover([]string{dir}, 2, func() error { return nil }))
 	c, err := raftlog.Read(vfs.Default, filepath.Join(dir, logFile))
-	must(t, err)
+	require.OK(t, err)
 	if end := c.Base.GetIndex() + uint64(len(c.Entries)); end != 9 {
 		t.Errorf("the log ends at %d, want 9", end)
 	}
@@ -344,7 +329,7 @@ func TestRecoverContinuesAfterTheCopiedState(t *testing.T) {
 func FuzzUnpack(f *testing.F) {
 	for _, name := range []string{reachFile, "../escaped"} {
 		var b bytes.Buffer
-		must(f, tar.NewWriter(&b).WriteHeader(&tar.Header{Name: name}))
+		require.OK(f, tar.NewWriter(&b).WriteHeader(&tar.Header{Name: name}))
 		f.Add(b.Bytes())
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // Whenever the leader of a stable group is cut off, its followers wait out its lease, and no longer than usual.
@@ -21,7 +23,7 @@ func TestStableGroupFailsOverInTime(t *testing.T) {
 			}
 			w.nodes[0].cut.Store(true)
 			cut := time.Now()
-			w.until("an election", func() bool {
+			require.Eventually(t, time.Minute, "an election", func() bool {
 				return slices.ContainsFunc(w.nodes[1:], func(n *testNode) bool {
 					s, _ := n.group.Load().Status()
 					return s.Leader != 1

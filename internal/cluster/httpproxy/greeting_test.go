@@ -13,6 +13,8 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestRequestLink(t *testing.T) {
@@ -46,13 +48,9 @@ func TestWholeChainIsPassedOn(t *testing.T) {
 	in := httptest.NewRequest(http.MethodGet, "https://example.com/", nil)
 	for range 2 {
 		public, private, err := ed25519.GenerateKey(nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{}, public, private)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		in.TLS.PeerCertificates = append(in.TLS.PeerCertificates, &x509.Certificate{Raw: der})
 	}
 	p := &httputil.ProxyRequest{In: in, Out: in.Clone(t.Context())}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -17,16 +18,10 @@ func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 func TestBorrowerFollowsRotations(t *testing.T) {
 	const org = "abc123"
 	ctx, dir, additional := t.Context(), t.TempDir(), []byte("keepmq message 1\x00")
-	noError := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	db := dbtest.Open(t, dir)
 	ring, err := keyring.Open(ctx, dir, db)
-	noError(err)
-	noError(db.Update(store.ForAll(ctx), func(tx *store.Tx) error { return ring.Create(ctx, tx, org) }))
+	require.OK(t, err)
+	require.OK(t, db.Update(store.ForAll(ctx), func(tx *store.Tx) error { return ring.Create(ctx, tx, org) }))
 	borrow := func() (*keyring.Sealer, *rpc.Conn) {
 		var lending, borrowing rpc.Mux
 		var toLender *rpc.Conn
@@ -38,7 +33,7 @@ func TestBorrowerFollowsRotations(t *testing.T) {
 		toBorrower := rpc.Open(far, &lending)
 		t.Cleanup(func() { toBorrower.Close() })
 		s, err := b.Sealer(ctx, org)
-		noError(err)
+		require.OK(t, err)
 		return s, toBorrower
 	}
 	current, link := borrow()
@@ -47,8 +42,8 @@ func TestBorrowerFollowsRotations(t *testing.T) {
 	cut.Close()
 	before := current.Seal(nil, []byte("text"), additional)
 
-	noError(db.Update(store.ForAll(ctx), func(tx *store.Tx) error { return ring.RotateOrg(ctx, tx, org, nil) }))
-	noError(Refresh(ctx, link, org))
+	require.OK(t, db.Update(store.ForAll(ctx), func(tx *store.Tx) error { return ring.RotateOrg(ctx, tx, org, nil) }))
+	require.OK(t, Refresh(ctx, link, org))
 
 	after := current.Seal(nil, []byte("text"), additional)
 	for name, s := range map[string]*keyring.Sealer{"current": current, "late": late, "removed": removed} {

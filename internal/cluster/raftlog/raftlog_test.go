@@ -11,14 +11,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	pb "go.etcd.io/raft/v3/raftpb"
-)
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+	"github.com/keepmq/keepmq/internal/base/require"
+)
 
 func entry(index uint64, data string) []*pb.Entry {
 	return []*pb.Entry{{Index: &index, Data: []byte(data)}}
@@ -29,11 +24,11 @@ func base(index uint64) Contents { return Contents{Base: &pb.SnapshotMetadata{In
 // sample returns a log whose third record overwrites the second, and where its last record starts.
 func sample(t testing.TB) (file []byte, last int) {
 	l := New(vfs.Default, filepath.Join(t.TempDir(), "log"))
-	must(t, errors.Join(l.Rewrite(base(4)), l.Append(nil, append(entry(5, "old"), entry(6, "old")...)), l.Append(nil, entry(5, "new"))))
+	require.OK(t, errors.Join(l.Rewrite(base(4)), l.Append(nil, append(entry(5, "old"), entry(6, "old")...)), l.Append(nil, entry(5, "new"))))
 	last = int(l.Size())
-	must(t, errors.Join(l.Append(nil, entry(6, "last")), l.Close()))
+	require.OK(t, errors.Join(l.Append(nil, entry(6, "last")), l.Close()))
 	file, err := os.ReadFile(l.path)
-	must(t, err)
+	require.OK(t, err)
 	return file[:l.Size()], last
 }
 
@@ -65,14 +60,14 @@ func TestPowerCut(t *testing.T) {
 		}
 		return nil
 	})), "/log")
-	must(t, l.Rewrite(base(0)))
+	require.OK(t, l.Rewrite(base(0)))
 	for i := uint64(1); i < 12; i++ {
 		c := base(i - 1)
 		c.State, c.Entries = &pb.HardState{Vote: &i}, entry(i, string(bytes.Repeat([]byte{'x'}, 9000)))
-		must(t, l.Append(c.State, c.Entries))
+		require.OK(t, l.Append(c.State, c.Entries))
 		confirmed = i
 		if i%4 == 0 {
-			must(t, l.Rewrite(c))
+			require.OK(t, l.Rewrite(c))
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -44,23 +45,16 @@ func (s *sink) Deliver(*engine.Message, engine.Delivery) {
 
 func newSink() *sink { return &sink{Signals: engine.NewSignals()} }
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 func subscribe(t *testing.T, e engine.Router, org auth.OrgID, client string, expiry time.Duration, s *sink) engine.Session {
 	id := engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.User}, Client: client}
-	c := must(e.Claim(t.Context(), engine.Claim{ID: id, Expiry: expiry, Sink: s}))
-	must(c.Session.Subscribe(t.Context(), []engine.Subscription{{Filter: must(topic.ParseFilter(client)), QoS: 1}}))
+	c := require.Value(e.Claim(t.Context(), engine.Claim{ID: id, Expiry: expiry, Sink: s}))
+	require.Value(c.Session.Subscribe(t.Context(), []engine.Subscription{{Filter: require.Value(topic.ParseFilter(client)), QoS: 1}}))
 	return c.Session
 }
 
 func publish(t *testing.T, e engine.Router, org auth.OrgID, name string, qos byte, payload []byte) <-chan error {
 	done := make(chan error, 1)
-	e.Publish(t.Context(), &engine.Message{Org: org, Topic: must(topic.ParseName(name)), QoS: qos, Payload: payload}, func(err error) { done <- err })
+	e.Publish(t.Context(), &engine.Message{Org: org, Topic: require.Value(topic.ParseName(name)), QoS: qos, Payload: payload}, func(err error) { done <- err })
 	return done
 }
 
@@ -71,17 +65,17 @@ func TestBrokenLink(t *testing.T) {
 		e := host.Client(t)
 		old := subscribe(t, e, "a", "kept", time.Hour, kept)
 		subscribe(t, e, "a", "volatile", 0, newSink())
-		must(0, <-publish(t, e, "a", "kept", 1, nil))
+		require.Value(0, <-publish(t, e, "a", "kept", 1, nil))
 		host.Down()
 		<-kept.Gone()
-		if s := must(local.Stats(t.Context(), auth.Principal{})); s.Held != 0 || s.Sessions != 1 {
+		if s := require.Value(local.Stats(t.Context(), auth.Principal{})); s.Held != 0 || s.Sessions != 1 {
 			t.Errorf("left behind: %+v", s)
 		}
 		if err := <-publish(t, e, "a", "kept", 1, nil); errs.CodeOf(err) != errs.Unavailable || engine.InDoubt(err) || e.Health() == nil {
 			t.Errorf("publish without a link: %v", err)
 		}
 		host.Up()
-		if got := must(subscribe(t, e, "a", "kept", time.Hour, newSink()).Read(t.Context(), 0, make([]engine.Entry, 0, 9))); len(got) != 1 {
+		if got := require.Value(subscribe(t, e, "a", "kept", time.Hour, newSink()).Read(t.Context(), 0, make([]engine.Entry, 0, 9))); len(got) != 1 {
 			t.Errorf("the queue has %d messages", len(got))
 		}
 		if err := old.Close(t.Context(), engine.Close{}); !errors.Is(err, engine.ErrLost) {
@@ -132,10 +126,10 @@ func TestStalledPublisherHoldsUpOnlyItself(t *testing.T) {
 		if n := sent.Load(); n < 50 || n == 100 {
 			t.Errorf("%d publishes are under way; want them pipelined and bounded", n)
 		}
-		must(0, <-publish(t, e, "b", "t", 1, nil))
+		require.Value(0, <-publish(t, e, "b", "t", 1, nil))
 		close(stall.gate)
 		time.Sleep(time.Second)
-		got := must(queue.Read(t.Context(), 0, make([]engine.Entry, 0, 200)))
+		got := require.Value(queue.Read(t.Context(), 0, make([]engine.Entry, 0, 200)))
 		if len(got) != 100 || !slices.IsSortedFunc(got, func(a, b engine.Entry) int { return bytes.Compare(a.Message.Payload, b.Message.Payload) }) {
 			t.Errorf("got %d messages; want 100 in order", len(got))
 		}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -28,9 +29,7 @@ func TestServeRetainedRefusesAllElse(t *testing.T) {
 	serving.Go(func() { _ = ServeRetained(t.Context(), far, onlyRetained{}) })
 	conn := rpc.Open(near, nil)
 	defer func() { _ = conn.Close() }()
-	if err := noteLimit.Send(conn, request[quota.Limits]{Partition: "abc123"}); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, noteLimit.Send(conn, request[quota.Limits]{Partition: "abc123"}))
 	for _, call := range []rpc.Method[request[none], none]{
 		"claim", "read", "list-retained", "wills", "drop-will", "drop", "requeue", "mark-unsaved", "stats", "queue-orgs", "queues",
 		"inspect", "subscribers", "clear-queue", "delete-queue", "drop-oldest", "snapshot", "export", "outline", "import",

@@ -11,16 +11,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/storage/store/sqlite"
 )
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 type testRoster struct{ text []byte }
 
@@ -37,14 +31,14 @@ func (noCopier) Fetch(uint64, File) (uint64, error)     { return 0, nil }
 
 func encodeFile(t testing.TB, c fileChange) []byte {
 	b, err := rpc.Marshal(c)
-	must(t, err)
+	require.OK(t, err)
 	return append([]byte{partFiles}, b...)
 }
 
 // A checkpoint from any point, even inside an upload, ends up right when the whole log is replayed on it.
 func TestCheckpointAndReplay(t *testing.T) {
 	var add pebble.Batch
-	must(t, add.Merge([]byte("k"), []byte("x"), nil)) // appends, so a repeat would show
+	require.OK(t, add.Merge([]byte("k"), []byte("x"), nil)) // appends, so a repeat would show
 	reading := append([]byte{partHistory}, add.Repr()...)
 	changes := [][]byte{
 		reading,
@@ -56,28 +50,28 @@ func TestCheckpointAndReplay(t *testing.T) {
 	}
 	open := func(dir string) *Control {
 		c, err := OpenControl(dir, &pebble.Options{}, &testRoster{}, nil, slog.New(slog.DiscardHandler), func(err error) { t.Error(err) })
-		must(t, err)
-		t.Cleanup(func() { must(t, c.Close()) })
+		require.OK(t, err)
+		t.Cleanup(func() { require.OK(t, c.Close()) })
 		return c
 	}
 	leader := open(t.TempDir())
-	must(t, leader.roster.Adopt([]byte("nodes")))
+	require.OK(t, leader.roster.Adopt([]byte("nodes")))
 	for at, change := range changes {
 		dir := filepath.Join(t.TempDir(), "copy")
-		must(t, errors.Join(leader.Apply(uint64(at+1), change), leader.Checkpoint(dir)))
+		require.OK(t, errors.Join(leader.Apply(uint64(at+1), change), leader.Checkpoint(dir)))
 		c := open(dir)
 		for i, change := range changes {
-			must(t, c.Apply(uint64(i+1), change))
+			require.OK(t, c.Apply(uint64(i+1), change))
 		}
 		file, _ := os.ReadFile(filepath.Join(dir, FilesFolder, "org/a"))
 		value, closer, err := c.history.db.Get([]byte("k"))
-		must(t, err)
+		require.OK(t, err)
 		if got := string(bytes.Join([][]byte{file, value, c.roster.Encoded()}, []byte(" "))); got != "file xx nodes" {
 			t.Errorf("copied after %d changes: %q", at+1, got)
 		}
 		closer.Close()
 		_, err = sqlite.Verify(filepath.Join(dir, DatabaseFile)) // as the next start does
-		must(t, err)
+		require.OK(t, err)
 	}
 }
 
@@ -88,7 +82,7 @@ func FuzzFileChange(f *testing.F) {
 	f.Fuzz(func(t *testing.T, change []byte) {
 		dir := t.TempDir()
 		files, err := openFiles(filepath.Join(dir, "files"), noCopier(filepath.Join(dir, "files.staged")))
-		must(t, err)
+		require.OK(t, err)
 		_ = files.apply(1, change)
 		if all, _ := filepath.Glob(dir + "/[^f]*"); all != nil {
 			t.Errorf("wrote outside the folder: %v", all)

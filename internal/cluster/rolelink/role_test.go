@@ -9,19 +9,16 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 )
 
 func TestRoleReachesOnlyItsOwnServices(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	peer := func(self, name, secretOf string) *Peer {
 		p, err := NewPeer(self, name, ln.Addr().String(), secret.New(strings.Repeat(secretOf, MinSecret)))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		return p
 	}
 	answer := func(_ context.Context, nc net.Conn) { _, _ = io.WriteString(nc, "served") }

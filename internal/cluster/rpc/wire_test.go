@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -51,7 +52,7 @@ func linked(t *testing.T, m *Mux) *Conn {
 }
 
 func full() sample {
-	return sample{must(topic.ParseName("a/b")), must(topic.ParseFilter("a/#")), quota.Defaults(),
+	return sample{require.Value(topic.ParseName("a/b")), require.Value(topic.ParseFilter("a/#")), quota.Defaults(),
 		auth.Ref{Client: "\xff", Expires: time.Unix(5, 7).UTC(), Address: netip.MustParseAddr("::1")}}
 }
 
@@ -98,9 +99,7 @@ func TestBacklogClosesTheConnection(t *testing.T) {
 		a, _ := net.Pipe()
 		c := open(t, a, nil)
 		for _, size := range []int{1, maxBacklog} {
-			if err := note.Send(c, make([]byte, size)); err != nil {
-				t.Fatal(err)
-			}
+			require.OK(t, note.Send(c, make([]byte, size)))
 			synctest.Wait()
 		}
 		if note.Send(c, nil) == nil || c.Err() == nil {
@@ -151,7 +150,7 @@ func TestStreamFollowsItsConsumer(t *testing.T) {
 
 func FuzzConn(f *testing.F) {
 	for kind := range kindError {
-		f.Add(frame{kind, 1, "echo", must(Marshal(full()))}.append(nil))
+		f.Add(frame{kind, 1, "echo", require.Value(Marshal(full()))}.append(nil))
 	}
 	f.Add(failure(1, quota.Exceeded(quota.OrgQueue, 1)).append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -43,9 +44,7 @@ func TestBrokerCannotClaimTheServersSessions(t *testing.T) {
 func TestTokensOfBrokersGoWithThem(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		for node := range uint64(20) {
-			if err := r.visit(100+node, auth.Device); err != nil {
-				t.Fatal(err)
-			}
+			require.OK(t, r.visit(100+node, auth.Device))
 		}
 		time.Sleep(2 * absentTime)
 		r.crash()

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -137,7 +138,7 @@ func exerciseFailovers(t *testing.T, r *rig, random *rand.Rand) {
 			}
 		}
 	}
-	if stats := must(r.engine.StatsIn(t.Context(), 0, auth.Principal{})); stats.Queued != 0 {
+	if stats := require.Value(r.engine.StatsIn(t.Context(), 0, auth.Principal{})); stats.Queued != 0 {
 		t.Errorf("%d acknowledged messages are still queued", stats.Queued)
 	}
 }
@@ -201,12 +202,10 @@ func TestResentMessageReachesThoseWhoMissedIt(t *testing.T) {
 		r.cut(2, false)
 		for range 2 {
 			again := r.connect(1, "p", lasting)
-			if err := errors.Join(<-send(again, 1, "settled"), <-send(again, 2, "in doubt")); err != nil {
-				t.Fatal(err)
-			}
+			require.OK(t, errors.Join(<-send(again, 1, "settled"), <-send(again, 2, "in doubt")))
 		}
 		want := []string{"settled", "in doubt"}
-		entries := must(queued.Session.Read(t.Context(), 0, make([]engine.Entry, 0, 9)))
+		entries := require.Value(queued.Session.Read(t.Context(), 0, make([]engine.Entry, 0, 9)))
 		if !slices.Equal(reached.received(), want) || !slices.Equal(missed.received(), want) || len(entries) != 2 {
 			t.Errorf("received %q and %q, and %d are queued", reached.received(), missed.received(), len(entries))
 		}
@@ -284,9 +283,7 @@ func TestEndsDuringAnElection(t *testing.T) {
 		gone, cancel := context.WithCancel(t.Context())
 		cancel()
 		_ = leaving.Session.Close(gone, engine.Close{})
-		if err := r.engine.DropIn(t.Context(), 0, deleted.id.Owner); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, r.engine.DropIn(t.Context(), 0, deleted.id.Owner))
 		r.failOver()
 		r.cut(0, false)
 		r.cut(1, false)
@@ -295,7 +292,7 @@ func TestEndsDuringAnElection(t *testing.T) {
 		for will := range r.engine.Wills(t.Context()) {
 			t.Errorf("a will is left: %+v", will)
 		}
-		if stats := must(r.engine.StatsIn(t.Context(), 0, auth.Principal{})); stats.Sessions != 0 {
+		if stats := require.Value(r.engine.StatsIn(t.Context(), 0, auth.Principal{})); stats.Sessions != 0 {
 			t.Errorf("%d sessions are left", stats.Sessions)
 		}
 	})
@@ -304,15 +301,11 @@ func TestEndsDuringAnElection(t *testing.T) {
 // A client that is not let in has no will, unless its claim has replaced one that was waiting.
 func TestRefusalAfterAnElectionLeavesAWill(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
-		if err := r.connect(0, "returning", lasting).Session.Close(t.Context(), engine.Close{Expiry: time.Hour, KeepWill: true}); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, r.connect(0, "returning", lasting).Session.Close(t.Context(), engine.Close{Expiry: time.Hour, KeepWill: true}))
 		clients := []*client{r.connect(0, "returning", lasting), r.connect(0, "new", lasting)}
 		r.failOver()
 		for _, c := range clients {
-			if err := c.Session.Close(t.Context(), engine.Close{Expiry: time.Hour, Refused: true}); err != nil {
-				t.Fatal(err)
-			}
+			require.OK(t, c.Session.Close(t.Context(), engine.Close{Expiry: time.Hour, Refused: true}))
 		}
 		var left []string
 		for will := range r.engine.Wills(t.Context()) {

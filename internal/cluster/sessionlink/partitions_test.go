@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -35,12 +36,12 @@ func TestPartitionsGrowUnderTraffic(t *testing.T) {
 		inRig(t, func(t *testing.T, r *rig) {
 			ctx := t.Context()
 			control, reading, writing := partition.New(r.nodes[0]), partition.New(r.nodes[1]), partition.New(r.nodes[2])
-			must(0, control.Repartition(ctx, testOrg, 3, siteKey))
-			clean := must(claimDivided(reading, "clean", engine.Claim{}))
-			queued := must(claimDivided(reading, "queued", engine.Claim{Expiry: time.Hour}))
-			writer := must(claimDivided(writing, "writer", engine.Claim{Expiry: time.Hour}))
+			require.Value(0, control.Repartition(ctx, testOrg, 3, siteKey))
+			clean := require.Value(claimDivided(reading, "clean", engine.Claim{}))
+			queued := require.Value(claimDivided(reading, "queued", engine.Claim{Expiry: time.Hour}))
+			writer := require.Value(claimDivided(writing, "writer", engine.Claim{Expiry: time.Hour}))
 			for _, c := range []*client{clean, queued} {
-				must(c.Session.Subscribe(ctx, []engine.Subscription{{Filter: must(topic.ParseFilter("#")), QoS: 2}}))
+				require.Value(c.Session.Subscribe(ctx, []engine.Subscription{{Filter: require.Value(topic.ParseFilter("#")), QoS: 2}}))
 			}
 			var running sync.WaitGroup
 			running.Go(func() {
@@ -70,7 +71,7 @@ func TestPartitionsGrowUnderTraffic(t *testing.T) {
 			time.Sleep(time.Second)
 
 			var stored []string
-			for _, e := range must(queued.Session.Read(ctx, 0, make([]engine.Entry, 0, 2*messages))) {
+			for _, e := range require.Value(queued.Session.Read(ctx, 0, make([]engine.Entry, 0, 2*messages))) {
 				stored = append(stored, string(e.Message.Payload))
 			}
 			slices.Sort(want)
@@ -80,11 +81,11 @@ func TestPartitionsGrowUnderTraffic(t *testing.T) {
 					t.Errorf("with a failover after %v: %v", failAfter, got)
 				}
 			}
-			if layout := must(partition.LayoutOf(ctx, control, testOrg)); layout.Count != 5 {
+			if layout := require.Value(partition.LayoutOf(ctx, control, testOrg)); layout.Count != 5 {
 				t.Errorf("the layout is %+v", layout)
 			}
 			for _, c := range []*client{clean, queued, writer} {
-				must(0, c.Session.Close(ctx, engine.Close{})) // it was not lost
+				require.Value(0, c.Session.Close(ctx, engine.Close{})) // it was not lost
 			}
 		})
 	}
@@ -95,10 +96,10 @@ func TestLimitOfAUserWithSeveralHomes(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		const most = 8
 		one, other := partition.New(r.nodes[0]), partition.New(r.nodes[1])
-		must(0, one.Repartition(t.Context(), testOrg, 4, siteKey))
+		require.Value(0, one.Repartition(t.Context(), testOrg, 4, siteKey))
 		k := engine.Claim{Expiry: time.Hour, Bounds: &engine.Bounds{Org: most + 1, Type: most + 1, Client: most}}
 		for i := range most {
-			must(claimDivided(one, strconv.Itoa(i), k))
+			require.Value(claimDivided(one, strconv.Itoa(i), k))
 		}
 		r.failOver()
 		time.Sleep(time.Second)
@@ -108,10 +109,10 @@ func TestLimitOfAUserWithSeveralHomes(t *testing.T) {
 			if limit, _, _ := quota.ExceededBy(err); limit != quota.ClientConnections {
 				t.Fatalf("one too many: %v", err)
 			}
-			again := must(claimDivided(other, strconv.Itoa(i), k))
-			must(0, again.Session.Close(t.Context(), engine.Close{}))
+			again := require.Value(claimDivided(other, strconv.Itoa(i), k))
+			require.Value(0, again.Session.Close(t.Context(), engine.Close{}))
 			time.Sleep(time.Second)
-			if c := must(claimDivided(other, extra, k)); c.Present || !again.Present || !again.TookOver {
+			if c := require.Value(claimDivided(other, extra, k)); c.Present || !again.Present || !again.TookOver {
 				t.Errorf("after a refusal: %+v; after a takeover: %+v", c.Claimed, again.Claimed)
 			}
 		}
@@ -121,14 +122,14 @@ func TestLimitOfAUserWithSeveralHomes(t *testing.T) {
 func TestConnectionsOfAUserInOtherGroupsCount(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		e := partition.New(r.nodes[0])
-		must(0, e.Repartition(t.Context(), testOrg, 2, siteKey))
+		require.Value(0, e.Repartition(t.Context(), testOrg, 2, siteKey))
 		k := engine.Claim{Bounds: &engine.Bounds{Org: 1e6, Type: 1e6, Client: 1e5}}
 		for i := range 3 {
-			must(claimDivided(e, strconv.Itoa(i), k))
+			require.Value(claimDivided(e, strconv.Itoa(i), k))
 		}
-		r.host.ShareLimits(must(e.Loads(t.Context())), func(engine.Load) bool { return false }) // as if another group had three too
+		r.host.ShareLimits(require.Value(e.Loads(t.Context())), func(engine.Load) bool { return false }) // as if another group had three too
 		k.Bounds = &engine.Bounds{Org: 1e6, Type: 1e6, Client: 7}
-		must(claimDivided(e, "seventh", k))
+		require.Value(claimDivided(e, "seventh", k))
 		if _, err := claimDivided(e, "eighth", k); err == nil {
 			t.Error("one too many has connected")
 		}
@@ -139,13 +140,13 @@ func TestConnectionsOfAUserInOtherGroupsCount(t *testing.T) {
 func TestTakeoverAfterGrowthHasGrace(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		one, other := partition.New(r.nodes[0]), partition.New(r.nodes[1])
-		must(0, one.Repartition(t.Context(), testOrg, 2, siteKey))
-		c := must(claimDivided(one, "c", engine.Claim{}))
+		require.Value(0, one.Repartition(t.Context(), testOrg, 2, siteKey))
+		c := require.Value(claimDivided(one, "c", engine.Claim{}))
 		k := engine.Claim{Will: &engine.Will{Session: c.id, Message: *c.message("will", 1, "gone")}}
-		must(claimDivided(one, "c", k))
-		must(0, one.Repartition(t.Context(), testOrg, 4, siteKey))
+		require.Value(claimDivided(one, "c", k))
+		require.Value(0, one.Repartition(t.Context(), testOrg, 4, siteKey))
 		for _, grace := range []bool{true, false} {
-			must(claimDivided(other, "c", k))
+			require.Value(claimDivided(other, "c", k))
 			if how, _ := r.closes.Load("c"); how.(engine.Close).Cut != grace {
 				t.Errorf("closed with %+v; want a grace period: %t", how, grace)
 			}

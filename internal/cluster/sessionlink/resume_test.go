@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -131,9 +132,7 @@ func TestWorkBeforeCommandsDoesNotGrow(t *testing.T) {
 			answers = append(answers, publisher.publish(c.id.Client, 1, "x"))
 		}
 		for _, answer := range answers {
-			if err := <-answer; err != nil {
-				t.Fatal(err)
-			}
+			require.OK(t, <-answer)
 		}
 		if claims := store.claims.Load(); claims > 6*roundSize+commands {
 			t.Errorf("answered after %d of %d claims", claims, len(fleet))
@@ -156,7 +155,7 @@ func TestDeferredSessionsKeepWillsAndDoNotExpire(t *testing.T) {
 		}
 		var due []string
 		for w, err := range r.engine.Wills(t.Context()) {
-			due = append(due, must(w, err).Session.Client)
+			due = append(due, require.Value(w, err).Session.Client)
 		}
 		if !slices.Equal(due, []string{"gone"}) {
 			t.Errorf("the wills of %q are due", due)
@@ -196,11 +195,9 @@ func TestNodeFailsBetweenRounds(t *testing.T) {
 		r.failOverSlowly()
 		name := r.anyDeferred().id.Client
 		r.cut(1, true)
-		if err := <-publisher.publish(name, 1, "meanwhile"); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, <-publisher.publish(name, 1, "meanwhile"))
 		back := r.connect(2, name, lasting)
-		if got := must(back.Session.Read(t.Context(), 0, make([]engine.Entry, 0, 2))); len(got) != 1 {
+		if got := require.Value(back.Session.Read(t.Context(), 0, make([]engine.Entry, 0, 2))); len(got) != 1 {
 			t.Errorf("its queue has %d messages", len(got))
 		}
 	})
@@ -234,8 +231,8 @@ func TestResumingWritesNothing(t *testing.T) {
 		r.failOver()
 		<-r.host.Resumed()
 		time.Sleep(time.Second)
-		logs := slices.DeleteFunc(must(r.fs.List("data")), func(name string) bool { return !strings.HasSuffix(name, ".log") })
-		if size := must(r.fs.Stat("data/" + slices.Max(logs))).Size(); size > int64(len(fleet)) {
+		logs := slices.DeleteFunc(require.Value(r.fs.List("data")), func(name string) bool { return !strings.HasSuffix(name, ".log") })
+		if size := require.Value(r.fs.Stat("data/" + slices.Max(logs))).Size(); size > int64(len(fleet)) {
 			t.Errorf("the new leader has logged %d bytes for %d sessions", size, len(fleet))
 		}
 	})

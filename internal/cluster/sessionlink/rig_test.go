@@ -15,6 +15,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/nettest"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -28,13 +29,6 @@ const (
 )
 
 var discard = slog.New(slog.DiscardHandler)
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 // unsealed stores messages as they are.
 type unsealed struct{}
@@ -129,14 +123,14 @@ func (r *rig) cut(node int, away bool) {
 }
 
 func (r *rig) lead() {
-	e := must(embedded.Open(context.Background(), embedded.Options{Dir: "data", FS: r.fs, Log: discard, Resuming: true,
+	e := require.Value(embedded.Open(context.Background(), embedded.Options{Dir: "data", FS: r.fs, Log: discard, Resuming: true,
 		Sealer: func(context.Context, auth.OrgID) (embedded.Sealer, error) { return unsealed{}, nil }}))
 	running := func(uint64) bool { return true }
 	var store Store = e
 	if r.slow != nil {
 		r.slow.Store, store = e, r.slow
 	}
-	host := must(NewHost(r.t.Context(), HostConfig{Store: store, Wills: r, Running: running, Leading: func() bool { return true }, Log: discard}))
+	host := require.Value(NewHost(r.t.Context(), HostConfig{Store: store, Wills: r, Running: running, Leading: func() bool { return true }, Log: discard}))
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.engine, r.host = e, host
@@ -212,15 +206,15 @@ func lasting(k *engine.Claim) { k.Expiry = time.Hour }
 
 // connect claims a session with a will, and subscribes with QoS 2.
 func (r *rig) connect(node int, name string, change func(*engine.Claim), filters ...string) *client {
-	c := must(r.try(node, name, change))
+	c := require.Value(r.try(node, name, change))
 	for _, f := range filters {
-		must(c.Session.Subscribe(r.t.Context(), []engine.Subscription{{Filter: must(topic.ParseFilter(f)), QoS: 2}}))
+		require.Value(c.Session.Subscribe(r.t.Context(), []engine.Subscription{{Filter: require.Value(topic.ParseFilter(f)), QoS: 2}}))
 	}
 	return c
 }
 
 func (c *client) message(name string, qos byte, payload string) *engine.Message {
-	return &engine.Message{Org: c.id.Owner.Org, From: c.id.Owner, Topic: must(topic.ParseName(name)), QoS: qos, Payload: []byte(payload)}
+	return &engine.Message{Org: c.id.Owner.Org, From: c.id.Owner, Topic: require.Value(topic.ParseName(name)), QoS: qos, Payload: []byte(payload)}
 }
 
 func (c *client) publish(name string, qos byte, payload string) <-chan error {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/nettest"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -28,7 +29,7 @@ func TestContract(t *testing.T) {
 			t.Skip("like a broker, a Host ends the older connection before it knows whether the engine refuses the newer one")
 		}
 		yes := func() bool { return true }
-		host := must(NewHost(t.Context(), HostConfig{
+		host := require.Value(NewHost(t.Context(), HostConfig{
 			Store: all[0].(Store), Wills: new(closeLog), Running: func(uint64) bool { return false }, Leading: yes, Log: discard,
 		}))
 		var links sync.WaitGroup
@@ -71,7 +72,7 @@ func TestTakeoverAcrossNodes(t *testing.T) {
 		if err := <-stale; !errors.Is(err, engine.ErrLost) {
 			t.Errorf("the stale connection's message: %v", err)
 		}
-		entries := must(third.Session.Read(t.Context(), 0, make([]engine.Entry, 0, 1)))
+		entries := require.Value(third.Session.Read(t.Context(), 0, make([]engine.Entry, 0, 1)))
 		if len(entries) > 0 || third.IsLost() || third.TookOver {
 			t.Errorf("the newest connection has %+v, %v", entries, third.Reason())
 		}
@@ -111,9 +112,7 @@ func TestConnectionsAreCountedOverAllNodes(t *testing.T) {
 			if got, _, _ := quota.ExceededBy(err); err == nil || got != limit {
 				t.Errorf("%v: got %v", limit, err)
 			}
-			if err := first.Session.Close(t.Context(), engine.Close{}); err != nil {
-				t.Fatal(err)
-			}
+			require.OK(t, first.Session.Close(t.Context(), engine.Close{}))
 			synctest.Wait()
 			r.connect(2, "c", device)
 		})
@@ -188,7 +187,7 @@ func TestLargeQueueIsReadWhole(t *testing.T) {
 		for range 10 {
 			<-c.publish("a", 1, strings.Repeat("x", 100<<10))
 		}
-		if entries := must(c.Session.Read(t.Context(), 0, make([]engine.Entry, 0, 32))); len(entries) != 10 {
+		if entries := require.Value(c.Session.Read(t.Context(), 0, make([]engine.Entry, 0, 32))); len(entries) != 10 {
 			t.Errorf("%d of 10 entries", len(entries))
 		}
 	})
@@ -205,10 +204,8 @@ func TestRetainedGoesOnAtTheNextLeader(t *testing.T) {
 			<-done
 		}
 		seen := map[topic.Name]int{}
-		for m, err := range r.nodes[1].Retained(t.Context(), engine.PartitionOf(testOrg, 0), must(topic.ParseFilter("#"))) {
-			if err != nil {
-				t.Fatal(err)
-			}
+		for m, err := range r.nodes[1].Retained(t.Context(), engine.PartitionOf(testOrg, 0), require.Value(topic.ParseFilter("#"))) {
+			require.OK(t, err)
 			if len(seen) == 1 {
 				r.failOver()
 			}
@@ -224,7 +221,7 @@ func TestRetainedGoesOnAtTheNextLeader(t *testing.T) {
 
 func FuzzFrames(f *testing.F) {
 	owner := auth.Principal{Org: testOrg, Kind: auth.User, ID: "u"}
-	m := &engine.Message{Org: testOrg, From: owner, Topic: must(topic.ParseName("a/b")), QoS: 1, Payload: []byte("x"), Expires: time.Unix(1, 2)}
+	m := &engine.Message{Org: testOrg, From: owner, Topic: require.Value(topic.ParseName("a/b")), QoS: 1, Payload: []byte("x"), Expires: time.Unix(1, 2)}
 	f.Add(appendEntry(nil, &engine.Entry{Offset: 1, Message: m, Delivery: engine.Delivery{QoS: 1, IDs: []uint32{7}}}, true))
 	f.Add(frame{kind: kindMessage, body: appendMessage(appendOrigin(nil, engine.Origin{Number: 1}), m, auth.Principal{})}.append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {

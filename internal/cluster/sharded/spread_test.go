@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/cluster/sharded"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -45,13 +46,6 @@ func TestGroupsNeverChange(t *testing.T) {
 	}
 }
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 type sink struct{ *engine.Signals }
 
 func (sink) Deliver(*engine.Message, engine.Delivery) {}
@@ -59,15 +53,15 @@ func (sink) Deliver(*engine.Message, engine.Delivery) {}
 // fill gives org three queued messages and a retained one.
 func fill(t *testing.T, e engine.Router, org auth.OrgID) {
 	id := engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.User}}
-	c := must(e.Claim(t.Context(), engine.Claim{ID: id, Expiry: time.Hour, Sink: sink{engine.NewSignals()}}))
-	must(c.Session.Subscribe(t.Context(), []engine.Subscription{{Filter: must(topic.ParseFilter("t")), QoS: 1}}))
+	c := require.Value(e.Claim(t.Context(), engine.Claim{ID: id, Expiry: time.Hour, Sink: sink{engine.NewSignals()}}))
+	require.Value(c.Session.Subscribe(t.Context(), []engine.Subscription{{Filter: require.Value(topic.ParseFilter("t")), QoS: 1}}))
 	done := make(chan error, 1)
 	for range 3 {
-		large := &engine.Message{Org: org, Topic: must(topic.ParseName("t")), QoS: 1, Retain: true, Payload: make([]byte, 200<<10)}
+		large := &engine.Message{Org: org, Topic: require.Value(topic.ParseName("t")), QoS: 1, Retain: true, Payload: make([]byte, 200<<10)}
 		e.Publish(t.Context(), large, func(err error) { done <- err })
-		must(0, <-done)
+		require.Value(0, <-done)
 	}
-	must(0, c.Session.Close(t.Context(), engine.Close{Expiry: time.Hour}))
+	require.Value(0, c.Session.Close(t.Context(), engine.Close{Expiry: time.Hour}))
 }
 
 func snapshot(t *testing.T, e engine.Backups) engine.Snapshot {
@@ -75,7 +69,7 @@ func snapshot(t *testing.T, e engine.Backups) engine.Snapshot {
 	if err != nil || !resume() {
 		t.Fatalf("snapshot: %v", err)
 	}
-	t.Cleanup(func() { must(0, s.Close()) })
+	t.Cleanup(func() { require.Value(0, s.Close()) })
 	return s
 }
 
@@ -87,7 +81,7 @@ func TestRestoreIntoOtherGroups(t *testing.T) {
 	}
 	s, refusal := snapshot(t, from), errors.New("refused")
 	for _, org := range orgs {
-		must(0, from.Drop(t.Context(), auth.Principal{Org: org}))
+		require.Value(0, from.Drop(t.Context(), auth.Principal{Org: org}))
 		for _, want := range []error{nil, refusal} {
 			if err := to.Import(t.Context(), org, s.Export(t.Context(), org), func() error { return want }); !errors.Is(err, want) {
 				t.Fatalf("import: %v, want %v", err, want)
@@ -112,13 +106,13 @@ func TestQueues(t *testing.T) {
 	e, ctx := join(t, remotetest.Open(t).Store, remotetest.Open(t).Store), t.Context()
 	for _, org := range orgs {
 		fill(t, e, org)
-		must(0, e.SetDropOldest(ctx, org, func(engine.Queue) bool { return true }))
+		require.Value(0, e.SetDropOldest(ctx, org, func(engine.Queue) bool { return true }))
 		var q engine.Queue
-		must(0, e.EachQueue(ctx, org, func(found engine.Queue) { q = found }))
-		if n := must(e.ClearQueue(ctx, org, q.ID)); n != 3 || !q.DropOldest || !slices.Equal(e.QueueOrgs(), []auth.OrgID{org}) {
+		require.Value(0, e.EachQueue(ctx, org, func(found engine.Queue) { q = found }))
+		if n := require.Value(e.ClearQueue(ctx, org, q.ID)); n != 3 || !q.DropOldest || !slices.Equal(e.QueueOrgs(), []auth.OrgID{org}) {
 			t.Errorf("cleared %d of %+v; organisations %v", n, q, e.QueueOrgs())
 		}
-		must(0, e.DeleteQueue(ctx, org, q.ID))
+		require.Value(0, e.DeleteQueue(ctx, org, q.ID))
 	}
 }
 

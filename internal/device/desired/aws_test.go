@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt"
@@ -21,7 +22,7 @@ func allowing(filter string) []records.Rule {
 // newUser returns how a new MQTT user connects.
 func (f *fixture) newUser(name string, rules []records.Rule) client.Config {
 	_, password, err := f.registry.Users.CreateUser(f.t.Context(), f.admin, records.User{Org: f.org, Name: name, Rules: rules})
-	f.must(err)
+	require.OK(f.t, err)
 	login := f.loginOf(name)
 	login.Password = password
 	return login
@@ -30,7 +31,7 @@ func (f *fixture) newUser(name string, rules []records.Rule) client.Config {
 func (f *fixture) setNamed(name, patch string) State {
 	f.t.Helper()
 	state, err := f.SetShadow(f.t.Context(), f.admin, Shadow{f.pump("7"), name}, f.patch(patch))
-	f.must(err)
+	require.OK(f.t, err)
 	return state
 }
 
@@ -61,9 +62,9 @@ func TestNamedShadows(t *testing.T) {
 	f.refused(err, errs.Invalid, "50 named shadows")
 
 	// The next device with the id gets none of the values, and no lower version.
-	f.must(f.registry.Devices.DeleteDevice(t.Context(), f.admin, f.org, "pump", "7"))
+	require.OK(t, f.registry.Devices.DeleteDevice(t.Context(), f.admin, f.org, "pump", "7"))
 	size, err := store.Value[int64](iam.ForOrg(t.Context(), f.org), f.db, `SELECT bytes FROM state_org`)
-	f.must(err)
+	require.OK(t, err)
 	f.newDevice(records.Device{Type: "pump", ID: "7"})
 	if state := f.setNamed("wifi", `{}`); size != 0 || state.Version <= 4 || len(state.Reported) > 0 {
 		t.Errorf("%d bytes remain, and the new device has %+v", size, state)
@@ -115,11 +116,11 @@ func TestBackend(t *testing.T) {
 func TestWideRuleMakesNoBackendOfADevice(t *testing.T) {
 	f := start(t, &mapping.Mapping{AWSShadow: true})
 	wide := allowing("$aws/#")
-	f.must(f.registry.Users.SetOrgRules(t.Context(), f.admin, f.org, wide))
+	require.OK(t, f.registry.Users.SetOrgRules(t.Context(), f.admin, f.org, wide))
 	for _, id := range []string{"8", "namesake", "deleted"} {
 		f.newDevice(records.Device{Type: "pump", ID: id})
 	}
-	f.must(f.registry.Devices.DeleteDevice(t.Context(), f.admin, f.org, "pump", "deleted"))
+	require.OK(t, f.registry.Devices.DeleteDevice(t.Context(), f.admin, f.org, "pump", "deleted"))
 	for _, login := range []client.Config{
 		f.loginOf("8"), f.newUser("namesake", wide), f.newUser("deleted", wide), f.newUser("unregistered", allowing("$aws/things/%u/#")),
 	} {

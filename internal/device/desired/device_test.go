@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
@@ -145,7 +146,7 @@ func TestOwnTopics(t *testing.T) {
 
 	// An MQTT user may use every topic, and still neither reports for a device nor poses as the server.
 	_, password, err := f.registry.Users.CreateUser(t.Context(), f.admin, records.User{Org: f.org, Name: "other"})
-	f.must(err)
+	require.OK(t, err)
 	login := f.loginOf("other")
 	login.Password = password
 	other := f.dial(login, "#")
@@ -157,7 +158,7 @@ func TestOwnTopics(t *testing.T) {
 	other.gets("site/7/last", "1")
 	f.has(3, `{"a":1}`)
 
-	f.must(f.registry.Devices.SetDeviceDisabled(t.Context(), f.admin, f.org, "pump", "7", true))
+	require.OK(t, f.registry.Devices.SetDeviceDisabled(t.Context(), f.admin, f.org, "pump", "7", true))
 	select {
 	case <-device.Done():
 	case <-time.After(timeout):

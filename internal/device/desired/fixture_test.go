@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/device/desired/document"
@@ -83,7 +84,7 @@ func startWith(t *testing.T, m *mapping.Mapping, sends bool) *fixture {
 	r := base.Registry
 	f.registry = r
 	engine, err := partition.OpenLocal(context.Background(), base.EngineOptions())
-	f.must(err)
+	require.OK(t, err)
 	var b *broker.Broker
 	dispatcher := downlink.New(downlink.Config{Brokers: func() downlink.Brokers { return b }, Recipients: downlink.Recipients(f.db), Log: log})
 	f.Service = New(Config{
@@ -102,9 +103,9 @@ func startWith(t *testing.T, m *mapping.Mapping, sends bool) *fixture {
 			}
 		},
 	})
-	f.must(err)
+	require.OK(t, err)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	f.must(err)
+	require.OK(t, err)
 	roots := x509.NewCertPool()
 	roots.AddCert(keys.Certificate())
 	f.login = client.Config{Address: listener.Addr().String(), TLS: &tls.Config{RootCAs: roots}, Version: mqtt.V5, CleanStart: true, Relay: true}
@@ -122,27 +123,20 @@ func startWith(t *testing.T, m *mapping.Mapping, sends bool) *fixture {
 		running.Go(func() { f.serveChangedDefaults(ctx) }) // serveChangedDevices would repeat a delta at any moment
 	}
 	t.Cleanup(func() {
-		f.must(b.Shutdown(context.Background()))
+		require.OK(t, b.Shutdown(context.Background()))
 		running.Wait()
-		f.must(engine.Close())
+		require.OK(t, engine.Close())
 	})
 	profile := records.ProfileIoT2
 	if f.mapped {
 		profile = records.ProfilePlain
 	}
 	org, err := r.Orgs.CreateOrg(ctx, f.admin, records.Org{Profile: profile})
-	f.must(err)
+	require.OK(t, err)
 	f.org = org.ID
 	f.newType(records.DeviceType{ID: "pump", Mapping: m})
 	f.newDevice(records.Device{Type: "pump", ID: "7"})
 	return f
-}
-
-func (f *fixture) must(err error) {
-	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
 }
 
 func (f *fixture) refused(err error, code errs.Code, text string) {
@@ -155,20 +149,20 @@ func (f *fixture) refused(err error, code errs.Code, text string) {
 func (f *fixture) newType(typ records.DeviceType) {
 	typ.Org = f.org
 	_, err := f.registry.Devices.CreateDeviceType(f.t.Context(), f.admin, typ)
-	f.must(err)
+	require.OK(f.t, err)
 }
 
 func (f *fixture) newDevice(d records.Device) {
 	d.Org = f.org
 	_, token, err := f.registry.Devices.CreateDevice(f.t.Context(), f.admin, d)
-	f.must(err)
+	require.OK(f.t, err)
 	f.tokens[d.ID] = token
 }
 
 func (f *fixture) newGroup(id string, members ...records.DeviceName) {
 	_, err := f.registry.Devices.CreateGroup(f.t.Context(), f.admin, records.Group{Org: f.org, ID: id})
-	f.must(err)
-	f.must(f.registry.Devices.ChangeGroupDevices(f.t.Context(), f.admin, f.org, id, members, nil))
+	require.OK(f.t, err)
+	require.OK(f.t, f.registry.Devices.ChangeGroupDevices(f.t.Context(), f.admin, f.org, id, members, nil))
 }
 
 func (f *fixture) pump(id string) downlink.Device {
@@ -178,7 +172,7 @@ func (f *fixture) pump(id string) downlink.Device {
 func (f *fixture) patch(text string) Change {
 	f.t.Helper()
 	values, err := document.Parse([]byte(text))
-	f.must(err)
+	require.OK(f.t, err)
 	return Change{Values: values}
 }
 
@@ -186,21 +180,21 @@ func (f *fixture) patch(text string) Change {
 func (f *fixture) set(patch string) State {
 	f.t.Helper()
 	state, err := f.Set(f.t.Context(), f.admin, f.pump("7"), f.patch(patch))
-	f.must(err)
+	require.OK(f.t, err)
 	return state
 }
 
 func (f *fixture) setDefaults(t Target, patch string) {
 	f.t.Helper()
 	_, err := f.SetDefaults(f.t.Context(), f.admin, f.org, t, f.patch(patch))
-	f.must(err)
+	require.OK(f.t, err)
 }
 
 // has checks the version and the reported values of pump:7.
 func (f *fixture) has(version int64, reported string) State {
 	f.t.Helper()
 	state, err := f.Get(f.t.Context(), f.admin, f.pump("7"))
-	f.must(err)
+	require.OK(f.t, err)
 	if state.Version != version || string(state.Reported.JSON()) != reported {
 		f.t.Fatalf("version %d has reported %s, want version %d with %s", state.Version, state.Reported.JSON(), version, reported)
 	}
@@ -216,22 +210,18 @@ type peer struct {
 // settle waits until no message is under way that a new connection could get as well.
 func (f *fixture) settle() {
 	f.t.Helper()
-	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+	require.Eventually(f.t, timeout, "all outboxes are empty", func() bool {
 		f.mu.Lock()
-		waiting := len(f.outboxes)
-		f.mu.Unlock()
-		if waiting == 0 {
-			return
-		}
-	}
-	f.t.Fatal("messages stay in an outbox")
+		defer f.mu.Unlock()
+		return len(f.outboxes) == 0
+	})
 }
 
 func (f *fixture) dial(login client.Config, filters ...string) peer {
 	f.t.Helper()
 	f.settle()
 	c, err := client.Dial(f.t.Context(), login)
-	f.must(err)
+	require.OK(f.t, err)
 	f.t.Cleanup(c.Abort)
 	for _, filter := range filters {
 		codes, err := c.Subscribe(f.t.Context(), mqtt.Subscription{Filter: filter, QoS: 1, NoLocal: login.Version == mqtt.V5})
@@ -257,8 +247,8 @@ func (p peer) next() client.Message {
 	ctx, cancel := context.WithTimeout(p.f.t.Context(), timeout)
 	defer cancel()
 	m, err := p.Receive(ctx)
-	p.f.must(err)
-	p.f.must(p.Answer(mqtt.PUBACK, m.PacketID(), mqtt.Success))
+	require.OK(p.f.t, err)
+	require.OK(p.f.t, p.Answer(mqtt.PUBACK, m.PacketID(), mqtt.Success))
 	return m
 }
 
@@ -277,7 +267,7 @@ func (p peer) try(topic, payload string) error {
 
 func (p peer) sends(topic, payload string) {
 	p.f.t.Helper()
-	p.f.must(p.try(topic, payload))
+	require.OK(p.f.t, p.try(topic, payload))
 }
 
 func (p peer) isRefused(topic, payload, reason string) {

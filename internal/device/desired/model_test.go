@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/device/desired/document"
 	"github.com/keepmq/keepmq/internal/device/downlink"
@@ -34,7 +35,7 @@ var bothTopics = &mapping.Mapping{AWSShadow: true, State: "state/{device}"}
 
 func (f *fixture) newWire(x Shadow, topics ...string) *wire {
 	_, r, err := f.read(f.t.Context(), x)
-	f.must(err)
+	require.OK(f.t, err)
 	return &wire{fixture: f, shadow: x, principal: r.device.Principal(), topics: topics}
 }
 
@@ -42,7 +43,7 @@ func (f *fixture) newWire(x Shadow, topics ...string) *wire {
 func (w *wire) begin() bool {
 	for {
 		m, err := source{w.Service}.Next(w.t.Context(), w.shadow.Device)
-		w.must(err)
+		require.OK(w.t, err)
 		if m == nil {
 			return false
 		}
@@ -52,13 +53,13 @@ func (w *wire) begin() bool {
 			continue
 		}
 		_, err = source{w.Service}.Begin(w.t.Context(), w.shadow.Device, m)
-		w.must(err)
+		require.OK(w.t, err)
 		return true
 	}
 }
 
 func (w *wire) end(outcome broker.Outcome) {
-	w.must(source{w.Service}.End(w.t.Context(), w.shadow.Device, w.underWay, outcome))
+	require.OK(w.t, source{w.Service}.End(w.t.Context(), w.shadow.Device, w.underWay, outcome))
 	w.underWay = nil
 }
 
@@ -66,9 +67,9 @@ func (w *wire) end(outcome broker.Outcome) {
 func (w *wire) publish(name, payload string) {
 	w.t.Helper()
 	parsed, err := topic.ParseName(name)
-	w.must(err)
+	require.OK(w.t, err)
 	_, err = w.Guard(nil).Admit(w.t.Context(), &engine.Message{Org: w.org, Topic: parsed, Payload: []byte(payload), From: w.principal, QoS: 1})
-	w.must(err)
+	require.OK(w.t, err)
 }
 
 // crash loses all that the server has in memory.
@@ -81,7 +82,7 @@ func (w *wire) subscribe() { w.push(w.shadow.Device, everyPush|pushNamedDeltas) 
 
 func (w *wire) state() State {
 	state, err := w.GetShadow(w.t.Context(), w.admin, w.shadow)
-	w.must(err)
+	require.OK(w.t, err)
 	return state
 }
 
@@ -174,9 +175,9 @@ func (m *model) receive() {
 		Version int64
 		State   json.RawMessage
 	}
-	m.must(json.Unmarshal(payload, &got))
+	require.OK(m.t, json.Unmarshal(payload, &got))
 	values, err := document.Parse(got.State)
-	m.must(err)
+	require.OK(m.t, err)
 	seen := m.version
 	m.version = max(seen, got.Version)
 	switch {
@@ -232,12 +233,12 @@ func (m *model) changeDesired() {
 	switch {
 	case way == 0:
 		if err := m.DeleteShadow(ctx, m.admin, m.shadow); errs.CodeOf(err) != errs.NotFound {
-			m.must(err)
+			require.OK(m.t, err)
 		}
 		return
 	case way > 3 || m.shadow.Name != "":
 		_, err := m.SetShadow(ctx, m.admin, m.shadow, m.patch(patch))
-		m.must(err)
+		require.OK(m.t, err)
 		return
 	case way == 1:
 		m.setDefaults(Target{Type: "pump"}, patch)
@@ -245,8 +246,8 @@ func (m *model) changeDesired() {
 		m.setDefaults(Target{Group: m.shadow.ID}, patch)
 	default:
 		batch, err := m.NewBatch(ctx, m.admin, m.org, m.patch(patch).Values)
-		m.must(err)
-		m.must(m.db.Update(iam.ForOrg(ctx, m.org), func(tx *store.Tx) error {
+		require.OK(m.t, err)
+		require.OK(m.t, m.db.Update(iam.ForOrg(ctx, m.org), func(tx *store.Tx) error {
 			_, err := batch.Store(ctx, tx, []records.DeviceName{{Type: "pump", ID: m.shadow.ID}})
 			return err
 		}))

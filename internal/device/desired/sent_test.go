@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/device/desired/document"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
@@ -14,7 +15,7 @@ import (
 func (f *fixture) lagsIn(want string) State {
 	f.t.Helper()
 	state, err := f.Get(f.t.Context(), f.admin, f.pump("7"))
-	f.must(err)
+	require.OK(f.t, err)
 	if got := string(state.Delta.JSON()); got != want {
 		f.t.Fatalf("the delta is %s, want %s", got, want)
 	}
@@ -130,7 +131,7 @@ func TestValueIsNotSentUnlessThatIsStored(t *testing.T) {
 	w.set(`{"a":9}`)
 	w.diskFull.Store(true)
 	m, err := source{w.Service}.Next(t.Context(), w.pump("7"))
-	w.must(err)
+	require.OK(t, err)
 	if wanted, err := (source{w.Service}).Begin(t.Context(), w.pump("7"), m); wanted || err == nil {
 		t.Errorf("Begin has returned %v, %v", wanted, err)
 	}
@@ -226,7 +227,7 @@ func TestSentValuesStayBounded(t *testing.T) {
 		w.end(broker.Acknowledged)
 	}
 	_, r, err := w.read(t.Context(), w.shadow)
-	w.must(err)
+	require.OK(t, err)
 	if size := len(document.Encode(r.Sent)); size > maxSentBytes {
 		t.Errorf("the sent values have %d bytes", size)
 	}
@@ -238,9 +239,9 @@ func TestDeletionKeepsTheDoubtAndNoValue(t *testing.T) {
 	w := wireTo7(t, "state/7/delta")
 	w.set(`{"a":"hunter2"}`)
 	w.sends("hunter2")
-	w.must(w.Delete(t.Context(), w.admin, w.pump("7")))
+	require.OK(t, w.Delete(t.Context(), w.admin, w.pump("7")))
 	_, r, err := w.read(t.Context(), w.shadow)
-	w.must(err)
+	require.OK(t, err)
 	if stored := string(document.Encode(r.body)); r.exists || strings.Contains(stored, "hunter2") {
 		t.Errorf("%s is left", stored)
 	}

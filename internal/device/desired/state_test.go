@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -36,12 +37,12 @@ func TestDefaultsAndGroups(t *testing.T) {
 	device.gets(delta, `"version":3`)
 
 	in := []records.DeviceName{seven}
-	f.must(registry.ChangeGroupDevices(ctx, f.admin, f.org, "north", in, nil)) // it is there already
-	f.must(registry.ChangeGroupDevices(ctx, f.admin, f.org, "south", in, nil))
+	require.OK(t, registry.ChangeGroupDevices(ctx, f.admin, f.org, "north", in, nil)) // it is there already
+	require.OK(t, registry.ChangeGroupDevices(ctx, f.admin, f.org, "south", in, nil))
 	device.gets(delta, `{"version":4,"state":{"a":"south"`)
-	f.must(registry.ChangeGroupDevices(ctx, f.admin, f.org, "south", nil, in))
+	require.OK(t, registry.ChangeGroupDevices(ctx, f.admin, f.org, "south", nil, in))
 	device.gets(delta, `{"version":5,"state":{"a":"north"`)
-	f.must(registry.DeleteGroup(ctx, f.admin, f.org, "north"))
+	require.OK(t, registry.DeleteGroup(ctx, f.admin, f.org, "north"))
 	device.gets(delta, `{"version":6,"state":{"a":"type"`)
 }
 
@@ -62,13 +63,13 @@ func TestVersionsNeverFall(t *testing.T) {
 	f.refused(err, errs.Conflict, "at version 3, not 2")
 	stale.OnlyOwn = true
 	_, err = f.Set(ctx, f.admin, f.pump("7"), stale)
-	f.must(err)
+	require.OK(t, err)
 
-	f.must(f.Delete(ctx, f.admin, f.pump("7")))
+	require.OK(t, f.Delete(ctx, f.admin, f.pump("7")))
 	f.has(5, `{}`)
 	f.set(`{"b":3}`)
-	f.must(f.registry.Devices.DeleteDevice(ctx, f.admin, f.org, "pump", "7"))
-	f.must(f.registry.Devices.DeleteDeviceType(ctx, f.admin, f.org, "pump"))
+	require.OK(t, f.registry.Devices.DeleteDevice(ctx, f.admin, f.org, "pump", "7"))
+	require.OK(t, f.registry.Devices.DeleteDeviceType(ctx, f.admin, f.org, "pump"))
 	f.newType(records.DeviceType{ID: "pump"})
 	f.newDevice(records.Device{Type: "pump", ID: "7"})
 	if state := f.has(7, `{}`); len(state.Desired) > 0 {
@@ -77,7 +78,7 @@ func TestVersionsNeverFall(t *testing.T) {
 	if got := f.column(`SELECT bytes FROM state_org`); got != "0" {
 		t.Errorf("%s bytes are counted for no document", got)
 	}
-	f.must(f.db.Update(iam.ForOrg(ctx, f.org), func(tx *store.Tx) error { return SkipVersions(ctx, tx, f.org, time.Hour) }))
+	require.OK(t, f.db.Update(iam.ForOrg(ctx, f.org), func(tx *store.Tx) error { return SkipVersions(ctx, tx, f.org, time.Hour) }))
 	f.has(7+1000+36_000, `{}`)
 }
 
@@ -85,7 +86,7 @@ func TestVersionsNeverFall(t *testing.T) {
 func (f *fixture) column(query string) string {
 	f.t.Helper()
 	var values []string
-	f.must(f.db.View(store.ForAll(f.t.Context()), func(tx *store.Tx) (err error) {
+	require.OK(f.t, f.db.View(store.ForAll(f.t.Context()), func(tx *store.Tx) (err error) {
 		values, err = store.Column[string](f.t.Context(), tx, query)
 		return err
 	}))
@@ -103,11 +104,11 @@ func TestValuesAreSealedAndDeletedWithTheOrganisation(t *testing.T) {
 		t.Errorf("stored as %q", got)
 	}
 	_, err := f.registry.Limits.SetOrgLimits(t.Context(), f.admin, f.org, map[string]any{"org.state_bytes": 1024})
-	f.must(err)
+	require.OK(t, err)
 	_, err = f.Set(t.Context(), f.admin, f.pump("7"), f.patch(`{"b":"`+strings.Repeat("x", 1000)+`"}`))
 	f.refused(err, errs.Exhausted, "org.state_bytes")
 
-	f.must(f.registry.Orgs.DeleteOrg(t.Context(), f.admin, f.org))
+	require.OK(t, f.registry.Orgs.DeleteOrg(t.Context(), f.admin, f.org))
 	if got := f.column(bodies) + f.column(`SELECT org FROM state_org`); got != "" {
 		t.Errorf("%q is left", got)
 	}
@@ -119,7 +120,7 @@ func (f *fixture) lagging(a iam.Actor, filter Filter, limit int) string {
 	page := iam.Page{Limit: limit}
 	for {
 		all, next, err := f.Lagging(f.t.Context(), a, f.org, filter, page)
-		f.must(err)
+		require.OK(f.t, err)
 		for _, l := range all {
 			ids = append(ids, l.Device.ID+fmt.Sprint(l.Keys))
 		}
@@ -167,19 +168,19 @@ func TestPermissions(t *testing.T) {
 	key := func(org auth.OrgID, role string, groups ...string) iam.Actor {
 		app, _, err := f.registry.Applications.CreateApplication(ctx, f.admin,
 			records.Application{Org: org, Name: role, Role: role, Limited: len(groups) > 0, Groups: groups})
-		f.must(err)
+		require.OK(t, err)
 		return iam.Actor{Principal: auth.Principal{Org: org, Kind: auth.Application, ID: app.Key}}
 	}
 	change := f.patch(`{"b":1}`)
 
 	limited := key(f.org, "member", "north")
 	state, err := f.Set(ctx, limited, f.pump("7"), change)
-	f.must(err)
+	require.OK(t, err)
 	if got := state.Values()[0].Source; got != "group" {
 		t.Errorf("a limited key is told of %q", got)
 	}
 	_, err = f.SetDefaults(ctx, limited, f.org, Target{Group: "north"}, change)
-	f.must(err)
+	require.OK(t, err)
 	_, err = f.Get(ctx, limited, f.pump("8"))
 	f.refused(err, errs.NotFound, `"8"`)
 	_, err = f.Set(ctx, limited, f.pump("8"), change)
@@ -190,7 +191,7 @@ func TestPermissions(t *testing.T) {
 	_, err = f.Defaults(ctx, limited, f.org, Target{Type: "pump"})
 	f.refused(err, errs.Denied, "")
 	listed, err := f.ListDefaults(ctx, limited, f.org)
-	f.must(err)
+	require.OK(t, err)
 	if got := f.lagging(limited, Filter{}, 0); got != "7[a b]" || len(listed) != 1 {
 		t.Errorf("a limited key sees %s and %v", got, listed)
 	}
@@ -200,7 +201,7 @@ func TestPermissions(t *testing.T) {
 	_, err = f.Set(ctx, key(f.org, "PD_ANALYST_USER"), f.pump("7"), change)
 	f.refused(err, errs.Denied, "device:manage")
 	other, err := f.registry.Orgs.CreateOrg(ctx, f.admin, records.Org{})
-	f.must(err)
+	require.OK(t, err)
 	if _, err := f.Get(ctx, key(other.ID, "manager"), f.pump("7")); err == nil {
 		t.Error("a key of another organisation reads the state")
 	}
@@ -214,10 +215,10 @@ func TestLaggingAmongMany(t *testing.T) {
 		many = append(many, devices.NewDevice{Device: records.Device{Type: "pump", ID: fmt.Sprintf("%04d", i)}, NoSCRAM: true})
 	}
 	_, err := f.registry.Devices.CreateDevices(t.Context(), f.admin, f.org, many)
-	f.must(err)
+	require.OK(t, err)
 	for _, id := range []string{"0499", "0500", "7"} {
 		_, err := f.Set(t.Context(), f.admin, f.pump(id), f.patch(`{"a":1}`))
-		f.must(err)
+		require.OK(t, err)
 	}
 	for _, filter := range []Filter{{}, {Type: "pump"}} {
 		if got := f.lagging(f.admin, filter, 10); got != "0499[a] 0500[a] 7[a]" {

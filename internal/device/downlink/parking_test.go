@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -61,9 +62,7 @@ func TestOfferLooksUpOnlySubscribers(t *testing.T) {
 			s.change(func() { s.waiting, s.subscribed = []string{"a"}, subscribed })
 			source := &countingSource{Source: s}
 			gateway := auth.Principal{Org: pump.Org, Kind: auth.Gateway, ID: "hub:1"}
-			if err := s.d.NewQueue(source).Offer(t.Context(), pump, []Recipient{{Who: gateway}}, []*Message{{}}); err != nil {
-				t.Fatal(err)
-			}
+			require.OK(t, s.d.NewQueue(source).Offer(t.Context(), pump, []Recipient{{Who: gateway}}, []*Message{{}}))
 			synctest.Wait()
 			if asked := source.asked.Load(); (asked > 0) != subscribed {
 				t.Errorf("subscribed is %v, and the source was asked %d times", subscribed, asked)

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -26,7 +27,7 @@ func BenchmarkMillion(b *testing.B) {
 			SELECT org, 'd:' || org || ':' || type || ':' || id, 1, type, id, uid, created_at % 2 = 0, 1, created_at, '', '', '', '', ''
 			FROM device WHERE org = $1`,
 	} {
-		must(b, w.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		require.OK(b, w.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 			_, err := tx.ExecContext(ctx, statement, ours)
 			return err
 		}))
@@ -36,7 +37,7 @@ func BenchmarkMillion(b *testing.B) {
 	}
 	before, start := heapSize(), time.Now()
 	_, err := w.Count(ctx, root, ours, Filter{})
-	must(b, err)
+	require.OK(b, err)
 	b.Logf("first reading: %v and %d MB", time.Since(start).Round(100*time.Millisecond), (heapSize()-before)/1e6)
 
 	for _, c := range []struct{ name, search, state, sort string }{
@@ -64,7 +65,7 @@ func BenchmarkMillion(b *testing.B) {
 			for i := range 1000 {
 				w.DeviceChanged(ours, records.DeviceName{Type: "t", ID: fmt.Sprint("cold-", 1_000_000+i*997)})
 			}
-			must(b, w.catalog(ours).update(ctx))
+			require.OK(b, w.catalog(ours).update(ctx))
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
@@ -21,9 +22,9 @@ func TestConditionsAgreeWithTheRegistry(t *testing.T) {
 		for _, where := range conditions {
 			q := Query{Filter: Filter{Where: where}}
 			got, err := w.choose(t.Context(), root, ours, q)
-			must(t, err)
+			require.OK(t, err)
 			want, err := w.chooseWith(t.Context(), root, ours, q, nil)
-			must(t, err)
+			require.OK(t, err)
 			if len(want.names) == 0 || !slices.Equal(got.names, want.names) || got.counts != want.counts {
 				t.Errorf("%s: got %v, want %v", where, got.names, want.names)
 			}
@@ -36,7 +37,7 @@ func TestLastSeenInConditions(t *testing.T) {
 	w := newWorld(t)
 	w.fleet()
 	all, err := w.Find(t.Context(), root, ours, Query{})
-	must(t, err)
+	require.OK(t, err)
 	var never, past, now []string
 	for _, row := range all.Rows {
 		switch {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/nameset"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -71,7 +72,7 @@ func TestBadQueries(t *testing.T) {
 	w := newWorld(t)
 	w.create(named("a b")...)
 	first, err := w.Find(t.Context(), root, ours, Query{Page: iam.Page{Limit: 1}})
-	must(t, err)
+	require.OK(t, err)
 	for field, q := range map[string]Query{
 		"200 characters": {Filter: Filter{Search: strings.Repeat("a", 201)}},
 		"10 words":       {Filter: Filter{Search: strings.Repeat("a ", 11)}},
@@ -98,7 +99,7 @@ func (w *world) fleet() {
 	w.connect(auth.Device, "t:left", false)
 	w.connect(auth.Device, "t:up", true)
 	w.connect(auth.Gateway, "gw:hub", true)
-	must(w.t, w.Devices.SetDeviceDisabled(ctx, root, ours, "t", "off", true))
+	require.OK(w.t, w.Devices.SetDeviceDisabled(ctx, root, ours, "t", "off", true))
 	for _, id := range []string{"barred", "recovered", "up", "unknown"} {
 		wrong := auth.Credentials{ClientID: "d:ours00:t:" + id, Username: "use-token-auth", Password: secret.New("wrong-token")}
 		wrong.HasUsername, wrong.HasPassword = true, true
@@ -123,7 +124,7 @@ func TestStates(t *testing.T) {
 		q := Query{Filter: Filter{State: state}}
 		w.expect(q, want)
 		found, err := w.Find(t.Context(), root, ours, q)
-		must(t, err)
+		require.OK(t, err)
 		if found.Counts.Of(state) != len(found.Rows) || found.Counts.Total != 8 {
 			t.Errorf("%s: %d rows, but %+v", state, len(found.Rows), found.Counts)
 		}
@@ -163,7 +164,7 @@ func TestOrders(t *testing.T) {
 	w.fleet()
 	for id, version := range map[string]string{"up": "2.10.0", "left": "2.9.0"} {
 		_, err := w.Devices.DescribeDevice(t.Context(), root, ours, "t", id, records.DetailsChange{Info: []byte(`{"fwVersion":"` + version + `"}`)})
-		must(t, err)
+		require.OK(t, err)
 	}
 	for sort, want := range map[string]string{
 		"-name":      "up recovered off never left hub behind barred",
@@ -188,9 +189,9 @@ func TestPagingWhileDeleting(t *testing.T) {
 		q := Query{Sort: sort, Page: iam.Page{Limit: 2}}
 		for range 3 {
 			found, err := w.Find(t.Context(), root, ours, q)
-			must(t, err)
+			require.OK(t, err)
 			for _, row := range found.Rows {
-				must(t, w.Devices.DeleteDevice(t.Context(), root, ours, row.Type, row.ID))
+				require.OK(t, w.Devices.DeleteDevice(t.Context(), root, ours, row.Type, row.ID))
 			}
 			q.Page.After = found.Next
 		}
@@ -206,27 +207,27 @@ func TestFollowsChanges(t *testing.T) {
 		t.Fatalf("ready after one batch: %v, %v", ready, err)
 	}
 	w.create(named("a")...) // before what has been read
-	must(t, w.Devices.DeleteDevice(ctx, root, ours, "t", "b"))
+	require.OK(t, w.Devices.DeleteDevice(ctx, root, ours, "t", "b"))
 	w.expect(Query{}, "a d f h")
 
 	w.create(records.Device{Type: "gw", ID: "hub"})
-	must(t, w.Devices.SetDeviceGateway(ctx, root, ours, "t", "d", "gw:hub"))
+	require.OK(t, w.Devices.SetDeviceGateway(ctx, root, ours, "t", "d", "gw:hub"))
 	w.expect(Query{Filter: Filter{Gateway: "gw:hub"}}, "d")
-	must(t, w.Devices.DeleteDevice(ctx, root, ours, "gw", "hub"))
+	require.OK(t, w.Devices.DeleteDevice(ctx, root, ours, "gw", "hub"))
 	w.expect(Query{Filter: Filter{Gateway: "gw:hub"}}, "")
 
-	must(t, w.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error { // as a device reports it
+	require.OK(t, w.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error { // as a device reports it
 		return w.Devices.Describe(ctx, tx, ours, "t", "f", records.DetailsChange{Info: []byte(`{"serialNumber":"X77"}`)})
 	}))
 	w.expect(Query{Filter: Filter{Search: "x77"}}, "f")
 
 	w.connect(auth.Device, "t:h", true)
 	w.expect(Query{Filter: Filter{State: Online}}, "h")
-	must(t, w.Devices.DeleteDevice(ctx, root, ours, "t", "h"))
+	require.OK(t, w.Devices.DeleteDevice(ctx, root, ours, "t", "h"))
 	w.create(named("h")...) // another device, which has not connected
 	w.expect(Query{Filter: Filter{State: Online}}, "")
 
-	must(t, w.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error { // as a restore does
+	require.OK(t, w.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error { // as a restore does
 		_, err := tx.ExecContext(ctx, `UPDATE device SET info = '{"model":"restored"}' WHERE id = 'a'`)
 		return err
 	}))
@@ -238,19 +239,19 @@ func TestBorders(t *testing.T) {
 	w, ctx := newWorld(t), t.Context()
 	w.fleet()
 	_, _, err := w.Devices.CreateDevice(ctx, root, records.Device{Org: theirs, Type: "t", ID: "foreign"})
-	must(t, err)
+	require.OK(t, err)
 	w.expect(Query{Filter: Filter{Search: "foreign"}}, "")
 	for group, ids := range map[string][]string{"one": {"up", "never"}, "two": {"up"}, "other": {"left"}} {
 		_, err := w.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: group})
-		must(t, err)
+		require.OK(t, err)
 		for _, id := range ids {
-			must(t, w.Devices.ChangeGroupDevices(ctx, root, ours, group, []records.DeviceName{{Type: "t", ID: id}}, nil))
+			require.OK(t, w.Devices.ChangeGroupDevices(ctx, root, ours, group, []records.DeviceName{{Type: "t", ID: id}}, nil))
 		}
 	}
 	w.expect(Query{Filter: Filter{Group: "one"}}, "never up")
 	limitedTo := func(groups ...string) iam.Actor {
 		app, _, err := w.registry.Applications.CreateApplication(ctx, root, records.Application{Org: ours, Role: "owner", Limited: true, Groups: groups})
-		must(t, err)
+		require.OK(t, err)
 		return iam.Actor{Principal: app.Principal()}
 	}
 	for want, a := range map[string]iam.Actor{
@@ -259,7 +260,7 @@ func TestBorders(t *testing.T) {
 		"behind hub up": limitedTo("two", records.GatewayGroups+"ours00:gw:hub"),
 	} {
 		counts, err := w.Count(ctx, a, ours, Filter{})
-		must(t, err)
+		require.OK(t, err)
 		if got := w.ids(a, Query{}); got != want || counts.Total != len(strings.Fields(want)) || counts.Refused > 0 || counts.InAlarm > 1 {
 			t.Errorf("got %q and %+v, want %q", got, counts, want)
 		}

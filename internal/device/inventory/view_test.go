@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/nameset"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
@@ -88,9 +89,9 @@ func allPages(t *testing.T, c *catalog, sel *selection, alarms nameset.Set) ([]r
 	requested := iam.Page{Limit: 97}
 	for {
 		p, err := newPage(sel, "-"+ByLastSeen, requested)
-		must(t, err)
+		require.OK(t, err)
 		chosen, err := c.choose(p, alarms, nil)
-		must(t, err)
+		require.OK(t, err)
 		all = append(all, chosen.names...)
 		if chosen.next == "" {
 			return all, chosen.counts
@@ -115,7 +116,7 @@ func TestConditionFollowsChanges(t *testing.T) {
 	outdated := Query{Filter: Filter{Where: `firmware != "2.4.0"`}}
 	w.expect(outdated, "a b")
 	_, err := w.Devices.DescribeDevice(t.Context(), root, ours, "t", "a", records.DetailsChange{Info: []byte(`{"fwVersion":"2.4.0"}`)})
-	must(t, err)
+	require.OK(t, err)
 	w.create(named("c")...)
 	w.expect(outdated, "b c")
 }
@@ -130,11 +131,11 @@ func TestLastSeenThroughAnotherClient(t *testing.T) {
 	w.Presence.Reported(theirs, "t:a", at)
 	for _, when := range []string{"before", "after"} {
 		found, err := w.Find(t.Context(), root, ours, Query{})
-		must(t, err)
+		require.OK(t, err)
 		if !found.Rows[0].LastSeen.IsZero() || !found.Rows[1].LastSeen.Equal(at) || !found.Rows[2].LastSeen.IsZero() {
 			t.Errorf("%s it is stored: %+v", when, found.Rows)
 		}
-		must(t, w.Presence.Write(t.Context()))
+		require.OK(t, w.Presence.Write(t.Context()))
 	}
 	w.expect(Query{Sort: "-last_seen"}, "b a c")
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/nameset"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
@@ -27,13 +28,6 @@ const (
 
 var root = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // A world has two organisations, each with the device types t and u and the gateway type gw.
 type world struct {
 	*Service
@@ -52,10 +46,10 @@ func newWorld(t testing.TB) *world {
 	r := base.Registry
 	for _, org := range []auth.OrgID{ours, theirs} {
 		_, err := r.Orgs.CreateOrg(ctx, root, records.Org{ID: org})
-		must(t, err)
+		require.OK(t, err)
 		for id, class := range map[string]string{"t": records.ClassDevice, "u": records.ClassDevice, "gw": records.ClassGateway} {
 			_, err = r.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: org, ID: id, Class: class})
-			must(t, err)
+			require.OK(t, err)
 		}
 	}
 	w := &world{t: t, registry: r, now: time.Now().Add(-time.Hour)}
@@ -87,9 +81,9 @@ func (w *world) create(all ...records.Device) {
 		wanted = append(wanted, devices.NewDevice{Device: d})
 	}
 	made, err := w.Devices.CreateDevices(w.t.Context(), root, ours, wanted)
-	must(w.t, err)
+	require.OK(w.t, err)
 	for _, d := range made {
-		must(w.t, d.Err)
+		require.OK(w.t, d.Err)
 	}
 }
 
@@ -110,7 +104,7 @@ func (w *world) connect(kind auth.Kind, name string, connected bool) {
 	w.now = w.now.Add(time.Second)
 	client := kind.String()[:1] + ":" + string(ours) + ":" + name
 	w.Presence.Note(presence.Event{Who: auth.Principal{Org: ours, Kind: kind, ID: name}, Client: client, Connected: connected})
-	must(w.t, w.Presence.Write(w.t.Context()))
+	require.OK(w.t, w.Presence.Write(w.t.Context()))
 }
 
 // ids returns the IDs on all pages of a query, with spaces between them.
@@ -119,7 +113,7 @@ func (w *world) ids(a iam.Actor, q Query) string {
 	var all []string
 	for range 1000 {
 		found, err := w.Find(w.t.Context(), a, ours, q)
-		must(w.t, err)
+		require.OK(w.t, err)
 		for _, row := range found.Rows {
 			all = append(all, row.ID)
 		}

@@ -8,21 +8,19 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestExactArithmeticAgainstBigInt(t *testing.T) {
 	t.Parallel()
 	x, err := CompileExact(`[$a + $b, $a - $b, $a * $b, $a % $b, $a * $b / $b, -$a, $abs($a), $sum([$a, $b]), $a < $b, $a = $a + 1].$string()`, "a", "b")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	random := rand.New(rand.NewPCG(66, 3))
 	operand := func() (*big.Int, any) {
 		n := big.NewInt(int64(random.Uint64())>>random.IntN(60) | 1)
 		v, err := Number(json.Number(n.String()))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		return n, v
 	}
 	z := func() *big.Int { return new(big.Int) }

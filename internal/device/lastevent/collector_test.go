@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/cluster/worklink/linktest"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -22,19 +23,19 @@ func TestEventsOutlastAChangeOfLayout(t *testing.T) {
 			if collectors > 0 {
 				w.Dial = leaders.Dial
 			}
-			must(t, w.Choose(ctx, root, ours, Choice{Kept: true, Days: 1}))
+			require.OK(t, w.Choose(ctx, root, ours, Choice{Kept: true, Days: 1}))
 			for i, event := range []string{"a", "b", "c"} {
 				if i > 0 {
-					must(t, w.Engine.(*partition.Local).Repartition(ctx, ours, 3*i-1, engine.DeviceKey))
+					require.OK(t, w.Engine.(*partition.Local).Repartition(ctx, ours, 3*i-1, engine.DeviceKey))
 				}
-				must(t, w.follow(ctx))
+				require.OK(t, w.follow(ctx))
 				w.send(t, ours, event, "1")
 				w.send(t, ours, event, "2")
 			}
 			if n := leaders.HandOver(); n != collectors {
 				t.Errorf("%d collectors ran on leaders", n)
 			}
-			must(t, w.Write(ctx))
+			require.OK(t, w.Write(ctx))
 			if got := w.events(t, ours); got != "a=2 b=2 c=2 " {
 				t.Errorf("events: %s", got)
 			}
@@ -49,15 +50,15 @@ func TestGrowthSkipsNoEvent(t *testing.T) {
 	leaders := &linktest.Leaders{Serve: linktest.Hosting(func() worklink.Worker { return NewWorker(w.Engine) })}
 	w.Now, w.Dial = time.Now, leaders.Dial
 	e := w.Engine.(*partition.Local)
-	must(t, e.Repartition(ctx, ours, 2, engine.DeviceKey))
-	must(t, w.Choose(ctx, root, ours, Choice{Kept: true, Days: 1}))
-	must(t, w.follow(ctx))
+	require.OK(t, e.Repartition(ctx, ours, 2, engine.DeviceKey))
+	require.OK(t, w.Choose(ctx, root, ours, Choice{Kept: true, Days: 1}))
+	require.OK(t, w.follow(ctx))
 	e.Copied = w.follow
 	for count := 3; count <= 8; count++ {
 		payload := strconv.Itoa(count)
 		w.send(t, ours, "a", payload)
-		must(t, e.Repartition(ctx, ours, count, engine.DeviceKey))
-		must(t, w.Write(ctx))
+		require.OK(t, e.Repartition(ctx, ours, count, engine.DeviceKey))
+		require.OK(t, w.Write(ctx))
 		if got := w.events(t, ours); got != "a="+payload+" " {
 			t.Errorf("when the pause for %d partitions has ended: %s", count, got)
 		}
@@ -70,12 +71,12 @@ func TestGrowthSkipsNoEvent(t *testing.T) {
 func TestWaitingEventsAreNotWrittenOnceTheCacheIsOff(t *testing.T) {
 	t.Parallel()
 	w, ctx := start(t), t.Context()
-	must(t, w.Choose(ctx, root, ours, Choice{Kept: true, Days: 1}))
-	must(t, w.follow(ctx))
+	require.OK(t, w.Choose(ctx, root, ours, Choice{Kept: true, Days: 1}))
+	require.OK(t, w.follow(ctx))
 	w.send(t, ours, "a", "1")
-	must(t, w.Choose(ctx, root, ours, Choice{Days: 1}))
-	must(t, w.Write(ctx))
-	must(t, w.Choose(ctx, root, ours, Choice{Kept: true, Days: 1}))
+	require.OK(t, w.Choose(ctx, root, ours, Choice{Days: 1}))
+	require.OK(t, w.Write(ctx))
+	require.OK(t, w.Choose(ctx, root, ours, Choice{Kept: true, Days: 1}))
 	if got := w.events(t, ours); got != "" {
 		t.Errorf("events: %s", got)
 	}

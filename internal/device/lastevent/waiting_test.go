@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -29,9 +30,9 @@ func startKeeping(t *testing.T) *world {
 	t.Helper()
 	w := start(t)
 	for _, org := range []auth.OrgID{ours, theirs} {
-		must(t, w.Choose(t.Context(), root, org, Choice{Kept: true, Days: 1}))
+		require.OK(t, w.Choose(t.Context(), root, org, Choice{Kept: true, Days: 1}))
 	}
-	must(t, w.follow(t.Context()))
+	require.OK(t, w.follow(t.Context()))
 	return w
 }
 
@@ -39,13 +40,13 @@ func TestWaitingEventsEndLikeStoredOnes(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(*testing.T, *world){
 		"the cache is turned off and on": func(t *testing.T, w *world) {
-			must(t, w.Choose(t.Context(), root, ours, Choice{Days: 1}))
-			must(t, w.Choose(t.Context(), root, ours, Choice{Kept: true, Days: 1}))
+			require.OK(t, w.Choose(t.Context(), root, ours, Choice{Days: 1}))
+			require.OK(t, w.Choose(t.Context(), root, ours, Choice{Kept: true, Days: 1}))
 		},
 		"another device gets the id": func(t *testing.T, w *world) {
-			must(t, w.Registry.Devices.DeleteDevice(t.Context(), root, ours, "t", "d"))
+			require.OK(t, w.Registry.Devices.DeleteDevice(t.Context(), root, ours, "t", "d"))
 			_, _, err := w.Registry.Devices.CreateDevice(t.Context(), root, records.Device{Org: ours, Type: "t", ID: "d"})
-			must(t, err)
+			require.OK(t, err)
 		},
 		"the organisation is restored": func(_ *testing.T, w *world) { restoreWatcher{w.Service}.OrgChanged(ours) },
 		"they are too old":             func(_ *testing.T, w *world) { w.now = w.now.AddDate(0, 0, 1) },
@@ -56,7 +57,7 @@ func TestWaitingEventsEndLikeStoredOnes(t *testing.T) {
 			w.now = w.now.Add(-time.Second)
 			w.send(t, ours, "a", "1")
 			end(t, w)
-			must(t, w.Write(t.Context()))
+			require.OK(t, w.Write(t.Context()))
 			if got := w.events(t, ours); got != "" {
 				t.Errorf("events: %s", got)
 			}
@@ -74,7 +75,7 @@ func TestOrganisationsShareACommit(t *testing.T) {
 		w.send(t, ours, "a", fmt.Sprint(i))
 		w.send(t, theirs, "a", fmt.Sprint(i))
 	}
-	synctest.Test(t, func(t *testing.T) { must(t, w.Write(t.Context())) })
+	synctest.Test(t, func(t *testing.T) { require.OK(t, w.Write(t.Context())) })
 	if got := w.events(t, ours); commits.Load() != 1 || got != "a=999 " {
 		t.Errorf("%d commits have stored %s", commits.Load(), got)
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestPatternsOfAnActionAreBounded(t *testing.T) {
@@ -17,7 +18,7 @@ func TestPatternsOfAnActionAreBounded(t *testing.T) {
 		return a
 	}
 	check := func(a BundleAction) error { return Bundle{ID: "b", Actions: map[string]BundleAction{"a": a}}.check() }
-	must(t, check(action(`[a-z0-9]{1,128}`, maxParameters)))
+	require.OK(t, check(action(`[a-z0-9]{1,128}`, maxParameters)))
 	for name, a := range map[string]BundleAction{
 		"one large pattern": action(strings.Repeat(`.{1000}`, 1000), 1),
 		"many patterns":     action(`.{1000}`, maxParameters),

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 )
 
@@ -15,7 +16,7 @@ func TestEngineOutage(t *testing.T) {
 	w.Engine = client
 	w.run()
 	r := a.initiate(Reboot)
-	eventually(t, func() bool { return w.sends(t, r) == 1 })
+	require.Eventually(t, waiting, "the request is sent", func() bool { return w.sends(t, r) == 1 })
 	host.Up()
 	w.move(time.Second)
 	w.kick()

@@ -6,13 +6,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 func (w *world) describe(t *testing.T, d Name, c records.DetailsChange) {
 	t.Helper()
 	_, err := w.Devices.DescribeDevice(t.Context(), w.admin, d.Org, d.Type, d.ID, c)
-	must(t, err)
+	require.OK(t, err)
 }
 
 func (w *world) setMetadata(t *testing.T, metadata string) {
@@ -24,7 +25,7 @@ func (w *world) setMetadata(t *testing.T, metadata string) {
 func (w *world) flush(t *testing.T) {
 	t.Helper()
 	_, err := w.sendUpdates(t.Context())
-	must(t, err)
+	require.OK(t, err)
 }
 
 // told waits for an update of one field whose value begins with want.
@@ -67,7 +68,7 @@ func TestEachAttributeIsSent(t *testing.T) {
 	w.flush(t)
 	a.told("deviceInfo", `{"model":"M2"}`)
 	_, err := w.SetLocation(t.Context(), w.admin, w.one, Location{Place: Place{Longitude: 13, Latitude: 55.5}})
-	must(t, err)
+	require.OK(t, err)
 	w.flush(t)
 	a.told("location", `{"longitude":13,"latitude":55.5,"measuredDateTime":"`)
 
@@ -126,7 +127,7 @@ func TestReportOfADeviceThatWantsNoAnswerStands(t *testing.T) {
 	w.setMetadata(t, `{"a":2}`)
 	a.say("mgmt/manage", `{"d":{"metadata":{"a":1}}}`)
 	d, err := w.Devices.Device(t.Context(), w.admin, w.org, w.one.Type, w.one.ID)
-	must(t, err)
+	require.OK(t, err)
 	if d.Metadata != `{"a":1}` {
 		t.Errorf("the metadata is %s", d.Metadata)
 	}
@@ -136,7 +137,7 @@ func TestReportOfADeviceThatWantsNoAnswerStands(t *testing.T) {
 func firmwareIn(t *testing.T, h heard) string {
 	t.Helper()
 	var value map[string]any
-	must(t, json.Unmarshal(h.D.Fields[0].Value, &value))
+	require.OK(t, json.Unmarshal(h.D.Fields[0].Value, &value))
 	return fmt.Sprint(value)
 }
 

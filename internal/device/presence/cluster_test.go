@@ -4,6 +4,8 @@ import (
 	"context"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // After a change of control, only the clients that were not retold count as disconnected.
@@ -11,7 +13,7 @@ func TestContinuedConnections(t *testing.T) {
 	w, ctx := start(t), t.Context()
 	w.Note(device(ours, true))
 	w.Note(device(theirs, true))
-	must(t, w.Write(ctx))
+	require.OK(t, w.Write(ctx))
 	stays := device(ours, true)
 	stays.Continued, stays.Since = true, w.now
 
@@ -20,14 +22,14 @@ func TestContinuedConnections(t *testing.T) {
 	next.Settle = func(context.Context) {}
 	w.Service = New(next)
 	w.Note(stays)
-	must(t, w.keep(ctx))
+	require.OK(t, w.keep(ctx))
 	x, err := w.State(ctx, root, ours, stays.Client)
-	must(t, err)
+	require.OK(t, err)
 	if !x.Connected || !x.Since.Equal(stays.Since) || !x.Until.IsZero() || len(x.Log) != 1 {
 		t.Errorf("the device that stayed: %+v", x)
 	}
 	x, err = w.State(ctx, root, theirs, "d:"+string(theirs)+":t:d")
-	must(t, err)
+	require.OK(t, err)
 	if x.Connected {
 		t.Errorf("the device that did not: %+v", x)
 	}
@@ -41,7 +43,7 @@ func TestSupersededConnection(t *testing.T) {
 		up.Client, down.Client = client, client
 		expect := func(connected bool) {
 			t.Helper()
-			must(t, w.Write(ctx))
+			require.OK(t, w.Write(ctx))
 			x, err := w.State(ctx, root, ours, "d:ours00:t:d")
 			if err != nil || x.Connected != connected {
 				t.Errorf("%s: %+v, %v", client, x, err)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -40,16 +41,16 @@ func TestDamagedLinesAreLeftOut(t *testing.T) {
 func TestLogOfADeviceThatConnectsForEachReport(t *testing.T) {
 	w, ctx := start(t), store.ForAll(t.Context())
 	w.Note(device(ours, true))
-	must(t, w.Write(ctx))
+	require.OK(t, w.Write(ctx))
 	connected := w.now
 	const plain = "2026-05-06T07:08:09.000Z Connected\n2026-05-06T07:08:08.000Z Disconnected by the cl"
-	must(t, w.DB.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, `UPDATE client_state SET log = $1`, plain) }))
+	require.OK(t, w.DB.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, `UPDATE client_state SET log = $1`, plain) }))
 	leave := device(ours, false)
 	leave.Cause, leave.Reason = ByClient, ""
 	w.Note(leave)
-	must(t, w.Write(ctx))
+	require.OK(t, w.Write(ctx))
 	x, err := w.State(ctx, root, ours, leave.Client)
-	must(t, err)
+	require.OK(t, err)
 	if !slices.Equal(messages(x), []string{"Disconnected by the client", "Connected"}) || x.Connected || !x.Since.Equal(connected) {
 		t.Fatalf("state: %+v", x)
 	}
@@ -57,10 +58,10 @@ func TestLogOfADeviceThatConnectsForEachReport(t *testing.T) {
 		w.now = w.now.Add(10 * time.Second)
 		w.Note(device(ours, true))
 		w.Note(leave)
-		must(t, w.Write(ctx))
+		require.OK(t, w.Write(ctx))
 	}
 	log, err := store.Value[string](ctx, w.DB, `SELECT log FROM client_state`)
-	must(t, err)
+	require.OK(t, err)
 	sessions := Sessions(log)
 	if len(log) > maxLog/6 || len(sessions) < 15 || sessions[len(sessions)-1] != (Session{w.now, w.now, true}) {
 		t.Errorf("the log has %d bytes, and the sessions %v", len(log), sessions)

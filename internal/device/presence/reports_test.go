@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -38,7 +39,7 @@ func (w *world) storedReport(t *testing.T, org auth.OrgID) time.Time {
 	t.Helper()
 	const q = `SELECT COALESCE(MAX(reported_at), 0) FROM last_report WHERE org = $1`
 	at, err := store.Value[int64](store.ForAll(t.Context()), w.DB, q, org)
-	must(t, err)
+	require.OK(t, err)
 	return store.TimeOrZero(at)
 }
 
@@ -69,7 +70,7 @@ func TestCommitsDoNotFollowTheTraffic(t *testing.T) {
 			t.Errorf("%d commits in %v", n, length)
 		}
 		x, err := w.State(ctx, root, ours, "d:ours00:t:d")
-		must(t, err)
+		require.OK(t, err)
 		if age := last.Sub(x.Until); age > writeEvery {
 			t.Errorf("the connection is %v old", age)
 		}
@@ -78,9 +79,9 @@ func TestCommitsDoNotFollowTheTraffic(t *testing.T) {
 		}
 		stop()
 		running.Wait()
-		must(t, w.Close(t.Context()))
+		require.OK(t, w.Close(t.Context()))
 		x, err = w.State(t.Context(), root, ours, "d:ours00:t:d")
-		must(t, err)
+		require.OK(t, err)
 		if !x.Until.Equal(last) || !w.storedReport(t, theirs).Equal(last) {
 			t.Errorf("after a stop at %v: %v and %v", last, x.Until, w.storedReport(t, theirs))
 		}
@@ -101,7 +102,7 @@ func TestUnstoredReportsAreSeen(t *testing.T) {
 			batch, err := selection.Next(ctx, tx, records.DeviceName{}, 10)
 			return len(batch.Devices), err
 		})
-		must(t, err)
+		require.OK(t, err)
 		return n > 0
 	}
 	w.Reported(ours, "t:d", time.Now())

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/device/jsonata"
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
@@ -42,9 +43,9 @@ func TestHeavySchemas(t *testing.T) {
 	} {
 		s, err := compile(c.schema)
 		if c.value != "" {
-			must(t, err)
+			require.OK(t, err)
 			var v map[string]any
-			must(t, json.Unmarshal([]byte(c.value), &v))
+			require.OK(t, json.Unmarshal([]byte(c.value), &v))
 			err = s.fits(v)
 			if err := s.fits(map[string]any{}); err != nil {
 				t.Errorf("%s: the next value is refused too: %v", c.name, err)
@@ -78,14 +79,14 @@ func TestSizesCoverMemory(t *testing.T) {
 		`{"properties":{` + repeat(`"%d":{"pattern":"^%d[a-z]*$"}`, 800) + `}}`,
 	} {
 		s, err := compile(text)
-		must(t, err)
+		require.OK(t, err)
 		if held := heldBy(func() any { s, _ := compile(text); return s }); held > s.Size*5/4 {
 			t.Errorf("%.30s is estimated at %d bytes, and holds %d", text, s.Size, held)
 		}
 	}
 	for _, text := range []string{"a" + strings.Repeat(".a", 2000), "[" + repeat("a", 2000) + "]", "[" + repeat("/a/", 1000) + "]", "/.{1000}.{1000}/"} {
 		x, err := jsonata.Compile(text)
-		must(t, err)
+		require.OK(t, err)
 		if held := heldBy(func() any { x, _ := jsonata.Compile(text); return x }); held > x.Size()*5/4 {
 			t.Errorf("%.30s is estimated at %d bytes, and holds %d", text, x.Size(), held)
 		}
@@ -112,45 +113,45 @@ func TestActiveTypesAreBoundedInMemory(t *testing.T) {
 	}
 	x := w.configure(ours, Never, nil)
 	open, err := w.Create(ctx, root, ours, Schema, Item{Name: "open", Content: "{}"})
-	must(t, err)
+	require.OK(t, err)
 	// add gives a type a new logical interface with n heavy expressions.
 	add := func(typ string, n int) error {
 		logical, err := w.Create(ctx, root, ours, Logical, Item{Name: "heavy", Schema: open.ID})
-		must(t, err)
+		require.OK(t, err)
 		_, err = w.AddLogical(ctx, root, ours, typ, logical.ID)
-		must(t, err)
+		require.OK(t, err)
 		_, err = w.PutMapping(ctx, root, ours, typ, Mapping{Logical: logical.ID, Events: map[string]map[string]string{"e": heavy(n)}}, false)
 		return err
 	}
 	refused(add("t", 100), "a type may take 64 MiB")
-	must(t, add("t", 40))
-	must(t, add("t", 40))
+	require.OK(t, add("t", 40))
+	require.OK(t, add("t", 40))
 	refused(w.Activate(ctx, root, ours, Target{Type: "t"}), "a type may take 64 MiB")
 
 	for i := range 5 {
 		typ := fmt.Sprint("heavy", i)
 		_, err := w.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: ours, ID: typ})
-		must(t, err)
+		require.OK(t, err)
 		_, err = w.SetPhysical(ctx, root, ours, typ, x.physical)
-		must(t, err)
-		must(t, add(typ, 60))
+		require.OK(t, err)
+		require.OK(t, add(typ, 60))
 		if i < 4 {
-			must(t, w.Activate(ctx, root, ours, Target{Type: typ}))
+			require.OK(t, w.Activate(ctx, root, ours, Target{Type: typ}))
 		}
 	}
 	refused(w.Activate(ctx, root, ours, Target{Type: "heavy4"}), "together may take 256 MiB")
 	w.noteFootprints(ours, nil) // as on a server that has not compiled them
 	refused(w.Activate(ctx, root, ours, Target{Type: "heavy4"}), "together may take 256 MiB")
-	must(t, w.Activate(ctx, root, ours, Target{Type: "heavy0"})) // it replaces itself
-	must(t, w.Deactivate(ctx, root, ours, Target{Type: "heavy0"}))
-	must(t, w.Activate(ctx, root, ours, Target{Type: "heavy4"}))
+	require.OK(t, w.Activate(ctx, root, ours, Target{Type: "heavy0"})) // it replaces itself
+	require.OK(t, w.Deactivate(ctx, root, ours, Target{Type: "heavy0"}))
+	require.OK(t, w.Activate(ctx, root, ours, Target{Type: "heavy4"}))
 }
 
 func TestValidationListsAHundredProblems(t *testing.T) {
 	w := start(t)
 	w.configure(ours, Never, map[string]string{"temperature": "[" + repeat("$event.x%d", 300) + "]"})
 	problems, err := w.Validate(t.Context(), root, ours, Target{Type: "t"})
-	must(t, err)
+	require.OK(t, err)
 	if len(problems) != maxProblems+1 || !strings.Contains(problems[maxProblems], "more problems") {
 		t.Errorf("%d problems: %.200q", len(problems), problems)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -24,7 +25,7 @@ func TestEngineOutage(t *testing.T) {
 		w.becomes(ours, "d", x.logical, fmt.Sprintf(`{"count":%d,"last":[],"temperature":0}`, n))
 		host.Down()
 	}
-	must(t, w.Deactivate(t.Context(), root, ours, Target{Type: "t"}))
+	require.OK(t, w.Deactivate(t.Context(), root, ours, Target{Type: "t"}))
 	host.Recover(t)
 	host.Await(t, "the session ends", self(ours), func(s engine.Stats) bool { return s.Sessions == 0 })
 }
@@ -35,7 +36,7 @@ func TestNoticesOutlastAnOutage(t *testing.T) {
 	f, done := &feed{s: New(Config{Engine: client, Log: w.Log}), org: ours}, make(chan error)
 	go func() { done <- f.tell(t.Context(), []notice{{topic: "trigger"}}, false) }()
 	host.Recover(t)
-	must(t, <-done)
+	require.OK(t, <-done)
 	if got := w.heard(); len(got) != 1 {
 		t.Errorf("heard %q", got)
 	}
@@ -45,19 +46,19 @@ func TestNoticesOutlastAnOutage(t *testing.T) {
 func TestRewindCountsNewEvents(t *testing.T) {
 	w := start(t)
 	ctx := store.ForOrg(t.Context(), string(ours))
-	must(t, w.Rewind(ctx, ours, nil)) // it has no position yet
+	require.OK(t, w.Rewind(ctx, ours, nil)) // it has no position yet
 	x := w.configure(ours, Never, map[string]string{"count": "$state.count + 1"})
 	w.activate(ours)
 	w.send(ours, "d", "e", `{"t":1}`, 1)
 	w.becomes(ours, "d", x.logical, `{"count":1,"last":[],"temperature":0}`)
 	w.stop()
-	must(t, w.DB.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, `UPDATE twin_position SET position = 100`) }))
+	require.OK(t, w.DB.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, `UPDATE twin_position SET position = 100`) }))
 	ends, err := w.engine.ConsumerEnds(ctx, ours)
-	must(t, err)
+	require.OK(t, err)
 	w.Service = New(w.Config)
-	must(t, w.Rewind(ctx, ours, ends))
+	require.OK(t, w.Rewind(ctx, ours, ends))
 	c := cursor{Org: ours}
-	must(t, c.find(ctx, w.DB))
+	require.OK(t, c.find(ctx, w.DB))
 	if c.Opened != 1 {
 		t.Errorf("the position is %d", c.Opened)
 	}

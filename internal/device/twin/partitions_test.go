@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/cluster/worklink/linktest"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -18,7 +19,7 @@ func (w *world) drained() {
 	w.t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; w.settle() {
 		s, err := w.engine.Stats(w.t.Context(), self(ours))
-		must(w.t, err)
+		require.OK(w.t, err)
 		if s.Queued == 0 {
 			return
 		}
@@ -47,7 +48,7 @@ func countInPartitions(t *testing.T, inCluster bool) {
 	ids := strings.Fields("m0 m1 m2 m3 m4 m5 m6 m7")
 	for _, id := range ids {
 		_, _, err := w.Registry.Devices.CreateDevice(ctx, root, records.Device{Org: ours, Type: "t", ID: id})
-		must(t, err)
+		require.OK(t, err)
 	}
 	x := w.configure(ours, OnEvent, map[string]string{"count": "$state.count * 10 + $event.t * $instance.metadata.add"})
 	w.activate(ours)
@@ -66,7 +67,7 @@ func countInPartitions(t *testing.T, inCluster bool) {
 	}
 	w.stop()
 	send(1)
-	must(t, w.engine.Repartition(ctx, ours, 2, engine.DeviceKey))
+	require.OK(t, w.engine.Repartition(ctx, ours, 2, engine.DeviceKey))
 	send(2)
 	w.close()
 	w.open()
@@ -79,14 +80,14 @@ func countInPartitions(t *testing.T, inCluster bool) {
 		t.Errorf("%d workers ran on leaders", n)
 	}
 	send(4)
-	must(t, w.engine.Repartition(ctx, ours, 3, engine.DeviceKey))
+	require.OK(t, w.engine.Repartition(ctx, ours, 3, engine.DeviceKey))
 	send(5)
 	leaders.HandOver()
 	counted("12345")
 
 	// The sessions end, and the offsets of the next ones start over.
 	w.stop()
-	must(t, w.engine.Drop(ctx, self(ours)))
+	require.OK(t, w.engine.Drop(ctx, self(ours)))
 	w.close()
 	w.open()
 	w.supervisor.Await(ctx)
@@ -102,13 +103,13 @@ func TestLeaderDoesNotUndoAReset(t *testing.T) {
 	w.send(ours, "d", "e", `{}`, 1)
 	w.drained()
 	at, err := w.openCursor(ctx, cursor{Org: ours, Restored: w.Restored(ours)}, false)
-	must(t, err)
+	require.OK(t, err)
 	p := &ledger{s: w.Service}
 	p.cursor.Store(&at)
 	rows, err := p.load(ctx, lotQuery{Devices: [][2]string{{"t", "d"}}})
-	must(t, err)
+	require.OK(t, err)
 	_, err = w.Reset(ctx, root, ours, "t", "d", x.logical)
-	must(t, err)
+	require.OK(t, err)
 	d := rows.Devices[0]
 	committed, err := p.commit(ctx, lotChange{States: []changedState{{d.States[0], d.Made, d.States[0].Event}}})
 	if committed || err != nil {
@@ -124,7 +125,7 @@ func TestLotFromBeforeARestoreIsRefused(t *testing.T) {
 	w.activate(ours)
 	w.supervisor.Await(ctx)
 	at, err := w.openCursor(ctx, cursor{Org: ours, Restored: w.Restored(ours)}, false)
-	must(t, err)
+	require.OK(t, err)
 	late := &ledger{s: w.Service}
 	late.cursor.Store(&at)
 	w.restores.Add(1)

@@ -3,6 +3,7 @@ package twin
 import (
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
@@ -15,9 +16,9 @@ func TestQueuedEventsOfADeletedDeviceDoNotCount(t *testing.T) {
 	w.send(ours, "d", "e", `{"n":1}`, 1)
 	w.close()
 	w.fail(nil)
-	must(t, w.Registry.Devices.DeleteDevice(t.Context(), root, ours, "t", "d"))
+	require.OK(t, w.Registry.Devices.DeleteDevice(t.Context(), root, ours, "t", "d"))
 	_, _, err := w.Registry.Devices.CreateDevice(t.Context(), root, records.Device{Org: ours, Type: "t", ID: "d"})
-	must(t, err)
+	require.OK(t, err)
 	w.open()
 	w.send(ours, "d", "e", `{"n":2}`, 1)
 	w.becomes(ours, "d", x.logical, `{"count":1,"last":[2],"temperature":0}`)

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/edge/plant"
@@ -78,9 +79,7 @@ func TestOnlyNewFoldersGetTheLowCostDefaults(t *testing.T) {
 	if interval, batch := fresh.pace(0); err != nil || interval != 15*time.Second || batch != 10*time.Second {
 		t.Errorf("new: %v, %v, %v", interval, batch, err)
 	}
-	if err := writeAtomic(d, settingsFile, []byte(`{"version":1,"client_id":"d:o:t:i"}`)); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, writeAtomic(d, settingsFile, []byte(`{"version":1,"client_id":"d:o:t:i"}`)))
 	released, err := loadSettings(d)
 	if interval, batch := released.pace(0); err != nil || interval != 2*time.Second || batch != 0 {
 		t.Errorf("of an earlier release: %v, %v, %v", interval, batch, err)
@@ -144,9 +143,7 @@ func TestGapOfAFullDiskOutlivesTheAgent(t *testing.T) {
 
 func TestStoredBatchIsHiddenFromOlderAgents(t *testing.T) {
 	s := &supervisor{disk: newMemDisk(), log: quiet()}
-	if err := s.save(versions{Good: link.Version{ID: "a", Text: "sources: []\nbatch: 5m\n"}}); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, s.save(versions{Good: link.Version{ID: "a", Text: "sources: []\nbatch: 5m\n"}}))
 	stored, err := readFile(s.disk, configurationFile, 1000)
 	if err != nil || strings.Contains(string(stored), `\nbatch`) {
 		t.Errorf("%s, %v", stored, err)

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/edge/plant"
 )
@@ -147,9 +148,7 @@ func TestFullDiskRefusesAWrite(t *testing.T) {
 
 func TestDamagedJournal(t *testing.T) {
 	d := newMemDisk()
-	if err := writeAtomic(d, journalFile, []byte(`{"format":1,"entr`)); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, writeAtomic(d, journalFile, []byte(`{"format":1,"entr`)))
 	withCommands(t, d, func(r *commandRig) {
 		r.expect(r.send("before", time.Minute, time.Second), "journal was damaged", 0)
 		r.expect(r.send("after", time.Minute, time.Second), wasWritten, 1)
@@ -198,9 +197,7 @@ func TestListThatOthersCanChange(t *testing.T) {
 		os.Chmod(open, 0o666), //nolint:gosec // the mistake under test
 		os.Symlink(inside, linked),
 	} {
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 	}
 	for path, want := range map[string]string{inside: "agent's folder", linked: "agent's folder", open: "chmod 644", elsewhere: "not a file"} {
 		if _, err := ReadWritable(path, dir); err == nil || !strings.Contains(err.Error(), want) {

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/edge/plan"
@@ -139,7 +140,7 @@ func TestDiscoveryLeavesTheSessionAlone(t *testing.T) {
 	r.configure(r.source("m", "client_id: chosen,", partPoint))
 	finish := r.stream("press/part", 1)
 	_, err := r.station.answer(t.Context(), link.Request{Op: link.OpDiscover, Search: link.EdgeSearch{Addresses: []string{r.address}, Listen: 1}})
-	r.must(err)
+	require.OK(t, err)
 	r.expect("m.part", upTo(finish())...)
 	if n := r.logged("as chosen"); n != 1 {
 		t.Errorf("%d connections of the session", n)
@@ -191,13 +192,9 @@ func TestStoredClientIDIsHiddenFromOlderAgents(t *testing.T) {
 			"    points: [{name: client_id, topic: t, offset: 010}]\r\n  - {<<: *m, name: n, \"client_id\": b}\r\n",
 	} {
 		want, err := plan.Parse(text)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		s := &supervisor{disk: newMemDisk(), log: quiet()}
-		if err := s.save(versions{Good: link.Version{ID: "a", Text: text}}); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, s.save(versions{Good: link.Version{ID: "a", Text: text}}))
 		stored := storedVersions(t, s.disk)
 		older, err := plan.Parse(stored.Good.Text)
 		if err != nil || stored.Whole != text || older.Batch != nil || len(older.Sources) != len(want.Sources) {
@@ -215,11 +212,7 @@ func TestStoredClientIDIsHiddenFromOlderAgents(t *testing.T) {
 func storedVersions(t *testing.T, d disk) (stored versions) {
 	t.Helper()
 	b, err := readFile(d, configurationFile, plan.MaxSize)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := json.Unmarshal(b, &stored); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
+	require.OK(t, json.Unmarshal(b, &stored))
 	return stored
 }

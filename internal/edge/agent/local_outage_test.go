@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt"
@@ -152,7 +153,7 @@ func TestWhatMayBeMissedIsAGap(t *testing.T) {
 		r := newPlantRig(t, "")
 		r.configure(r.source("m", "", partPoint))
 		r.stopBroker()
-		r.must(os.Remove(filepath.Join(r.dir, "mosquitto.db")))
+		require.OK(t, os.Remove(filepath.Join(r.dir, "mosquitto.db")))
 		r.startBroker()
 		r.expectGaps("source m: the broker had no session")
 		r.await("subscription", func() bool { return r.logged(" 1 press/part") == 2 })

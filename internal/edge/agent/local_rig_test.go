@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/edge/sources"
@@ -49,13 +50,13 @@ func newPlantRig(t *testing.T, settings string) *plantRig {
 	t.Parallel()
 	r := &plantRig{T: t, dir: t.TempDir()}
 	free, err := net.Listen("tcp", "127.0.0.1:0")
-	r.must(err)
+	require.OK(t, err)
 	r.broker = free.Addr().String()
-	r.must(free.Close())
+	require.OK(t, free.Close())
 	_, port, _ := net.SplitHostPort(r.broker)
 	settings += "\nuser root\nallow_anonymous true\nlog_type subscribe\nlog_type unsubscribe\nlog_type notice\nlog_type information\n" +
 		"persistence true\npersistence_location " + r.dir + "/\nlistener " + port + " 127.0.0.1\n"
-	r.must(os.WriteFile(filepath.Join(r.dir, "mosquitto.conf"), []byte(settings), 0o600))
+	require.OK(t, os.WriteFile(filepath.Join(r.dir, "mosquitto.conf"), []byte(settings), 0o600))
 	r.startBroker()
 	t.Cleanup(r.stopBroker)
 	r.address = "mqtt://" + r.listen(r.proxy)
@@ -64,30 +65,21 @@ func newPlantRig(t *testing.T, settings string) *plantRig {
 	return r
 }
 
-func (r *plantRig) must(err error) {
-	r.Helper()
-	if err != nil {
-		r.Fatal(err)
-	}
-}
-
 func (r *plantRig) await(what string, done func() bool) {
 	r.Helper()
-	for deadline, tick := time.Now().Add(time.Minute), time.Tick(20*time.Millisecond); !done(); <-tick {
-		if time.Now().After(deadline) {
-			r.Fatalf("no %s; the state is %+v", what, r.state())
-		}
+	if !require.Poll(time.Minute, done) {
+		r.Fatalf("no %s; the state is %+v", what, r.state())
 	}
 }
 
 func (r *plantRig) startBroker() {
 	log, err := os.OpenFile(filepath.Join(r.dir, "mosquitto.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	r.must(err)
+	require.OK(r, err)
 	defer log.Close()
 	starts := r.logged(" running")
 	r.daemon = exec.Command(testtool.Path(r, "mosquitto"), "-c", filepath.Join(r.dir, "mosquitto.conf"))
 	r.daemon.Stderr = log
-	r.must(r.daemon.Start())
+	require.OK(r, r.daemon.Start())
 	r.await("broker", func() bool { return r.logged(" running") > starts })
 }
 
@@ -99,14 +91,14 @@ func (r *plantRig) stopBroker() {
 // logged counts a text in the broker's log, which has " 1 FILTER" for each subscription.
 func (r *plantRig) logged(text string) int {
 	log, err := os.ReadFile(filepath.Join(r.dir, "mosquitto.log"))
-	r.must(err)
+	require.OK(r, err)
 	return strings.Count(string(log), text)
 }
 
 // listen serves connections on the loopback address until the test ends.
 func (r *plantRig) listen(serve func(net.Conn)) string {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	r.must(err)
+	require.OK(r, err)
 	var serving sync.WaitGroup
 	r.Cleanup(func() {
 		ln.Close()
@@ -182,13 +174,13 @@ func (f fillingFile) WriteAt(b []byte, at int64) (int, error) {
 func (r *plantRig) start() {
 	home, store := testFolder(r.T, filepath.Join(r.dir, "agent")), testFolder(r.T, filepath.Join(r.dir, "agent", "spool"))
 	spool, _, err := openSpool(fillingDisk{store, &r.diskFull}, DefaultSpool, quiet())
-	r.must(err)
-	r.must(spool.useKeys(spoolKeys{keys: [][]byte{[]byte("a key for the tests")}}))
+	require.OK(r, err)
+	require.OK(r, spool.useKeys(spoolKeys{keys: [][]byte{[]byte("a key for the tests")}}))
 	d := &device{home: home, clock: processClock(), defaultBatch: maxBuffered, identity: Identity{Org: "o", Type: "t", ID: "i"}}
 	d.current.Store(&tls.Certificate{Leaf: &x509.Certificate{}})
 	ctx, cancel := context.WithCancel(context.Background())
 	s, err := d.openStation(ctx, Config{Dir: home.root.Name(), Sources: []sources.Source{}}, spool, quiet())
-	r.must(err)
+	require.OK(r, err)
 	s.noteUplink(nil)
 	var running sync.WaitGroup
 	running.Go(s.collector.run)
@@ -251,7 +243,7 @@ func (r *plantRig) rollBack(sources ...string) {
 func (r *plantRig) dial(id string, clean bool) *client.Client {
 	r.Helper()
 	c, err := client.Dial(r.Context(), client.Config{Address: r.broker, Plaintext: true, Version: mqtt.V311, ClientID: id, CleanStart: clean})
-	r.must(err)
+	require.OK(r, err)
 	return c
 }
 
@@ -261,9 +253,9 @@ func (r *plantRig) publish(messages ...client.Message) {
 	c := r.dial("", true)
 	defer c.Abort()
 	for _, m := range messages {
-		r.must(c.Publish(r.Context(), m))
+		require.OK(r, c.Publish(r.Context(), m))
 	}
-	r.must(c.Ping(r.Context()))
+	require.OK(r, c.Ping(r.Context()))
 }
 
 // numbered returns messages with QoS 1 and the numbers from first up to end.
@@ -301,9 +293,9 @@ func (r *plantRig) stream(topic string, qos byte) (finish func() int) {
 // spooled returns the values of a channel in the spool.
 func (r *plantRig) spooled(channel string) (values []int) {
 	source, point, _ := strings.Cut(channel, ".")
-	r.must(r.station.spool.each(1, math.MaxUint64, func(x record) {
+	require.OK(r, r.station.spool.each(1, math.MaxUint64, func(x record) {
 		var fields map[string]any
-		r.must(json.Unmarshal(x.payload, &fields))
+		require.OK(r, json.Unmarshal(x.payload, &fields))
 		if v, ok := fields[point].(float64); ok && x.source == source {
 			values = append(values, int(v))
 		}

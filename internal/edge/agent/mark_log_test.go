@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/edge/localmqtt"
 )
 
@@ -14,9 +15,7 @@ import (
 func openMarked(t *testing.T, d *memDisk) (c *collector, marked int) {
 	t.Helper()
 	s, _ := openTestSpool(t, d, 1<<20)
-	if err := s.useKeys(spoolKeys{keys: [][]byte{[]byte("a key for the tests")}}); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, s.useKeys(spoolKeys{keys: [][]byte{[]byte("a key for the tests")}}))
 	c = newCollector(openTimeline(s, processClock(), func() time.Time { return time.Time{} }), func() time.Duration { return 0 })
 	log, marks := openMarkLog(d, s)
 	c.markLog = log
@@ -70,9 +69,7 @@ func TestMarkLogIsSealedAndStaysSmall(t *testing.T) {
 	c, _ := openMarked(t, d)
 	const count = 2 * marksSlack / 70
 	for n := 1; n <= count; n++ {
-		if err := writeMarked(c, n); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, writeMarked(c, n))
 	}
 	stored, err := readFile(d, marksFile, marksSlack+1000)
 	if err != nil || bytes.Contains(stored, binary.BigEndian.AppendUint64(nil, testDigest)) {

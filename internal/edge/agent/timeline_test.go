@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/edge/plant"
 )
@@ -64,9 +65,7 @@ func (c *computer) do(step string) {
 	case "read":
 		c.do("buffer")
 		batch := c.collector.take(time.Time{}).readings
-		if err := c.timeline.append(batch); err != nil {
-			c.Fatal(err)
-		}
+		require.OK(c, c.timeline.append(batch))
 	case "buffer", "own-clock", "read-while-set":
 		c.buffer(step)
 	default:

@@ -7,15 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
 // goOffline does what the uplink does when it finds the server gone.
 func goOffline(t *testing.T, s *spool, p position) position {
 	u := newUplink(s, p, uplink{liveFirst: func() bool { return true }})
-	if err := u.fence(); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, u.fence())
 	return u.position
 }
 
@@ -84,9 +83,7 @@ func TestWeeksOffline(t *testing.T) {
 	hour := func(n int) time.Time { return noon.Add(time.Duration(n) * time.Hour) }
 	for n := 1; n <= hours; n++ {
 		payload, _ := encodeReading(hour(n), "cpu", map[string]any{"n": n})
-		if err := s.append(hour(n), []reading{{source: "cpu", payload: payload}}); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, s.append(hour(n), []reading{{source: "cpu", payload: payload}}))
 	}
 	waiting, size := s.usage()
 	defer b.start(s, p)()

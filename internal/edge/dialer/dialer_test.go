@@ -9,6 +9,8 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // The tests with a real agent and server are in test/e2e/edge.
@@ -20,9 +22,7 @@ const target = "mq.example:443"
 func serve(t *testing.T, scheme string, handle func(net.Conn)) *url.URL {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	t.Cleanup(func() { ln.Close() })
 	go func() {
 		c, err := ln.Accept()
@@ -45,9 +45,7 @@ func TestSOCKSGetsTheName(t *testing.T) {
 		_, _ = c.Write(append([]byte{5, 0, 0, 1, 0, 0, 0, 0, 0, 0}, request[5:len(request)-2]...))
 	})
 	c, err := dialThrough(t.Context(), through, target)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	defer c.Close()
 	if name, _ := io.ReadAll(c); string(name) != "mq.example" {
 		t.Errorf("the proxy was asked for %q", name)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/device/downlink"
 	"github.com/keepmq/keepmq/internal/edge/link"
@@ -50,9 +51,7 @@ func sendTo(t *testing.T, org auth.OrgID, name string, expires time.Time, serve 
 		}
 	})
 	to, err := topic.ParseName(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	who.Org = org
 	m := broker.Direct{To: broker.Recipient{Who: who}, ID: uuid.Must(uuid.NewV7()).String(), Topic: to, Expires: expires}
 	outcome, err = s.Before(func() downlink.Brokers { return otherBrokers{} }).SendDirect(t.Context(), m)

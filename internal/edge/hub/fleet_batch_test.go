@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -28,22 +29,22 @@ func (w *world) steps(n int) {
 	w.t.Helper()
 	for range n {
 		_, err := w.runner.step(w.ctx)
-		w.must(err)
+		require.OK(w.t, err)
 	}
 }
 
 func (w *world) deletes(devices ...int) {
 	for _, i := range devices {
-		w.must(w.Devices.DeleteDevice(w.ctx, w.admin, w.org, "pump", strconv.Itoa(i)))
+		require.OK(w.t, w.Devices.DeleteDevice(w.ctx, w.admin, w.org, "pump", strconv.Itoa(i)))
 	}
 }
 
 // agrees checks, without settling, that the counts are those of the rows, and that each state lists its devices.
 func (w *world) agrees() {
 	w.t.Helper()
-	w.must(w.withFleet(w.ctx, w.admin, w.org, "pumps", rbac.DeviceRead, func(ctx context.Context, tx *store.Tx, f fleet) error {
+	require.OK(w.t, w.withFleet(w.ctx, w.admin, w.org, "pumps", rbac.DeviceRead, func(ctx context.Context, tx *store.Tx, f fleet) error {
 		rows, err := f.readListed(ctx, tx, "TRUE", records.DeviceName{}, 100)
-		w.must(err)
+		require.OK(w.t, err)
 		want, shown := counts{}, map[string]int{}
 		for _, m := range rows {
 			want.move(progress{}, m.progress, 1)
@@ -116,11 +117,11 @@ func (w *world) randomChanges(random *rand.Rand) []func(device int) {
 		func(int) { w.control(EdgeFleetControl{Do: "resume", SkipFailed: coin()}) },
 		func(int) { w.control(EdgeFleetControl{Do: "back", Revision: 1}) },
 		func(i int) {
-			w.must(w.Devices.SetDeviceDisabled(w.ctx, w.admin, w.org, "pump", strconv.Itoa(i), coin()))
+			require.OK(w.t, w.Devices.SetDeviceDisabled(w.ctx, w.admin, w.org, "pump", strconv.Itoa(i), coin()))
 		},
 		func(i int) {
 			_, err := w.Configure(w.ctx, w.admin, w.org, strconv.Itoa(i), "sources: []", "")
-			w.must(err)
+			require.OK(w.t, err)
 		},
 	}
 }
@@ -159,7 +160,7 @@ func TestForceSurvivesACrashAndSparesLaterWork(t *testing.T) {
 	w := newWorld(t, 5)
 	byHand := func(i int) {
 		_, err := w.Configure(w.ctx, w.admin, w.org, strconv.Itoa(i), "sources: []", "")
-		w.must(err)
+		require.OK(t, err)
 	}
 	for i := range 5 {
 		byHand(i)
@@ -177,7 +178,7 @@ func TestLargeFleetIsDeletedInBatches(t *testing.T) {
 	change := EdgeFleetChange{Text: pumps(1), Type: "pump", Phases: "100%"}
 	w.apply("pumps", change)
 	w.settle()
-	w.must(w.DeleteFleet(w.ctx, w.admin, w.org, "pumps"))
+	require.OK(t, w.DeleteFleet(w.ctx, w.admin, w.org, "pumps"))
 	if withheld, err := w.withheld(w.ctx, w.pump(9), w.gets(9, "")); !withheld {
 		t.Errorf("the deleted fleet still sends: %v", err)
 	}
@@ -195,7 +196,7 @@ func TestForecastSaysWhenItIsPartial(t *testing.T) {
 	w := newWorld(t, 3)
 	d := draft{fleet: fleet{org: w.org, settings: EdgeFleetSettings{Type: "pump"}}, text: pumps(-1)}
 	result, err := w.forecast(w.ctx, d, false, time.Time{})
-	w.must(err)
+	require.OK(t, err)
 	w.refused(refusal(result), "2 of the first 2 devices")
 }
 
@@ -222,7 +223,7 @@ func TestDevicesOfADeletedFleetFallBackInPhases(t *testing.T) {
 	w.group("north", []int{0, 3}, nil)
 	w.apply("north", EdgeFleetChange{Text: pumps(7), Group: "north", Priority: new(1)})
 	w.finish()
-	w.must(w.DeleteFleet(w.ctx, w.admin, w.org, "north"))
+	require.OK(t, w.DeleteFleet(w.ctx, w.admin, w.org, "north"))
 	w.is("pumps", "running: trial healthy healthy waiting")
 	w.finish()
 	w.gets(3, "holding: 1,")
@@ -261,7 +262,7 @@ func TestMembersAreLookedUpByName(t *testing.T) {
 	query, args := fleet{org: w.org}.memberQuery(nil)
 	fields := func(step *string) []any { return []any{new(int), new(int), new(int), step} }
 	plan, err := store.Collect(w.ctx, w.DB, fields, "EXPLAIN QUERY PLAN "+query+"(VALUES ('a', 'b'), ('c', 'd'))", args...)
-	w.must(err)
+	require.OK(t, err)
 	if !strings.Contains(plan[0], " id=?") {
 		t.Errorf("a batch reads all devices: %v", plan)
 	}

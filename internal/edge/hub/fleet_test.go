@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -244,10 +245,10 @@ func TestJoiningAndLeaving(t *testing.T) {
 	w.wants("1 2 2")
 
 	// A later group with the same ID may be another customer's.
-	w.must(w.Devices.DeleteGroup(w.ctx, w.admin, w.org, "north"))
+	require.OK(t, w.Devices.DeleteGroup(w.ctx, w.admin, w.org, "north"))
 	w.group("north", []int{0}, nil)
 	w.is("pumps", "halted:")
-	w.must(w.DeleteFleet(w.ctx, w.admin, w.org, "pumps"))
+	require.OK(t, w.DeleteFleet(w.ctx, w.admin, w.org, "pumps"))
 	w.settle()
 	w.alerts("")
 	w.wants("1 2 2")
@@ -265,7 +266,7 @@ func TestDeletedFleetSendsNothingLater(t *testing.T) {
 		}
 	}
 	withheld(false)
-	w.must(w.DeleteFleet(w.ctx, w.admin, w.org, "pumps"))
+	require.OK(t, w.DeleteFleet(w.ctx, w.admin, w.org, "pumps"))
 	withheld(true)
 	w.apply("again", EdgeFleetChange{Text: pumps(1), Type: "pump"})
 	w.settle()
@@ -279,7 +280,7 @@ func TestOverlappingFleets(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	w.is("north", "done: overridden")
-	w.must(w.DeleteFleet(w.ctx, w.admin, w.org, "north")) // it had no device, so none changes
+	require.OK(t, w.DeleteFleet(w.ctx, w.admin, w.org, "north")) // it had no device, so none changes
 	w.settle()
 	w.wants("1 1 1")
 
@@ -297,7 +298,7 @@ func TestConfiguredByHand(t *testing.T) {
 	w := newWorld(t, 2)
 	byHand := func(i int) {
 		_, err := w.Configure(w.ctx, w.admin, w.org, fmt.Sprint(i), "sources: []", "")
-		w.must(err)
+		require.OK(t, err)
 	}
 	byHand(0)
 	if r := w.apply("pumps", EdgeFleetChange{Text: pumps(1), Type: "pump"}); r.Manual != 1 {
@@ -310,7 +311,7 @@ func TestConfiguredByHand(t *testing.T) {
 	w.gets(1, "sources: []")
 
 	_, err := w.Adopt(w.ctx, w.admin, w.org, "1")
-	w.must(err)
+	require.OK(t, err)
 	w.finish()
 	w.is("pumps", "done: manual healthy")
 	byHand(1)
@@ -350,7 +351,7 @@ func TestChangesDuringARound(t *testing.T) {
 		"paused":    func(w *world) { w.control(EdgeFleetControl{Do: "pause"}) },
 		"by hand": func(w *world) {
 			_, err := w.Configure(w.ctx, w.admin, w.org, "0", "sources: []", "")
-			w.must(err)
+			require.OK(t, err)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -392,7 +393,7 @@ func TestLimitedAccount(t *testing.T) {
 	w.group("south", []int{1}, nil)
 	application := records.Application{Org: w.org, Name: "north", Role: "manager", Limited: true, Groups: []string{"north"}}
 	key, _, err := w.Registry.Applications.CreateApplication(w.ctx, w.admin, application)
-	w.must(err)
+	require.OK(t, err)
 	limited := iam.Actor{Principal: key.Principal()}
 	apply := func(name, typ, group string) error {
 		_, err := w.ApplyFleet(w.ctx, limited, w.org, name, EdgeFleetChange{Text: pumps(7), Type: typ, Group: group, Priority: new(1)})
@@ -401,7 +402,7 @@ func TestLimitedAccount(t *testing.T) {
 	w.refused(apply("mine", "pump", ""), "limited to resource groups")
 	w.refused(apply("mine", "", "south"), "limited to resource groups")
 	w.refused(apply("pumps", "", "north"), "beyond your groups")
-	w.must(apply("mine", "pump", "north"))
+	require.OK(t, apply("mine", "pump", "north"))
 	w.refused(apply("mine", "pump", ""), "limited to resource groups")
 	w.finish()
 	w.wants("2 1")
@@ -421,9 +422,9 @@ func TestLimitedAccount(t *testing.T) {
 	wrong := []EdgeVariableChange{{Device: "0", Set: map[string]string{"host": "x"}}}
 	_, err = w.SetVariables(w.ctx, limited, w.org, wrong)
 	w.refused(err, "beyond your groups")
-	w.must(w.DeleteFleet(w.ctx, w.admin, w.org, "pumps"))
+	require.OK(t, w.DeleteFleet(w.ctx, w.admin, w.org, "pumps"))
 	_, err = w.SetVariables(w.ctx, limited, w.org, wrong)
-	w.must(err)
+	require.OK(t, err)
 }
 
 var (
@@ -448,7 +449,7 @@ func TestFleetInBulk(t *testing.T) {
 		changes = append(changes, EdgeVariableChange{Device: fmt.Sprint(i), Set: map[string]string{"host": fmt.Sprint("plc-", i)}})
 	}
 	_, err := w.SetVariables(w.ctx, w.admin, w.org, changes)
-	w.must(err)
+	require.OK(t, err)
 	lap("set variables")
 	text := "sources:\n- name: s\n  address: modbus://${host}\n  points:\n"
 	for i := range *fleetPoints {
@@ -473,7 +474,7 @@ func TestFleetInBulk(t *testing.T) {
 	lap("count the bytes")
 	for _, only := range []string{"", "problems", Healthy, Failed} {
 		_, _, err := w.FleetDevices(w.ctx, w.admin, w.org, "pumps", only, iam.Page{Limit: 100})
-		w.must(err)
+		require.OK(t, err)
 	}
 	lap("four pages")
 	w.set("host", "moved", 7)
@@ -485,7 +486,7 @@ func TestFleetInBulk(t *testing.T) {
 	w.control(EdgeFleetControl{Do: "back", Revision: 1})
 	w.settle()
 	lap("go back")
-	w.must(w.DeleteFleet(w.ctx, w.admin, w.org, "pumps"))
+	require.OK(t, w.DeleteFleet(w.ctx, w.admin, w.org, "pumps"))
 	w.settle()
 	lap("delete")
 }

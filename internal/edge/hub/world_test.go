@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -70,10 +71,10 @@ func newWorld(t testing.TB, devices int) *world {
 	w.runner.Service = w.Service
 	w.exec(`INSERT INTO person (id, name, admin, created_at) VALUES ('tester', 'Tester', FALSE, 1)`)
 	o, err := r.Orgs.CreateOrg(ctx, w.admin, records.Org{Name: "Test", Profile: records.ProfileIoT2})
-	w.must(err)
+	require.OK(t, err)
 	w.org, w.ctx = o.ID, store.ForOrg(ctx, string(o.ID))
 	_, err = r.Devices.CreateDeviceType(ctx, w.admin, records.DeviceType{Org: o.ID, ID: "pump"})
-	w.must(err)
+	require.OK(t, err)
 	w.exec(`WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i + 1 < $2)
 		INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at)
 		SELECT $1, 'pump', CAST(i AS TEXT), CAST(i AS TEXT), 'Device', $3, 1, 1 FROM n`, w.org, devices, []byte{0})
@@ -85,13 +86,6 @@ func newWorld(t testing.TB, devices int) *world {
 	return w
 }
 
-func (w *world) must(err error) {
-	w.t.Helper()
-	if err != nil {
-		w.t.Fatal(err)
-	}
-}
-
 func (w *world) refused(err error, want string) {
 	w.t.Helper()
 	if err == nil || !strings.Contains(err.Error(), want) {
@@ -101,7 +95,7 @@ func (w *world) refused(err error, want string) {
 
 func (w *world) exec(q string, args ...any) {
 	w.t.Helper()
-	w.must(w.DB.Update(store.ForAll(w.t.Context()), func(tx *store.Tx) error {
+	require.OK(w.t, w.DB.Update(store.ForAll(w.t.Context()), func(tx *store.Tx) error {
 		_, err := tx.ExecContext(w.t.Context(), q, args...)
 		return err
 	}))
@@ -110,7 +104,7 @@ func (w *world) exec(q string, args ...any) {
 // column returns the values of a query with spaces between them.
 func (w *world) column(q string) string {
 	var all []string
-	w.must(w.DB.View(w.ctx, func(tx *store.Tx) (err error) {
+	require.OK(w.t, w.DB.View(w.ctx, func(tx *store.Tx) (err error) {
 		all, err = store.Column[string](w.ctx, tx, q)
 		return err
 	}))
@@ -135,7 +129,7 @@ func (w *world) settle() {
 	w.t.Helper()
 	for range 5000 + *fleetSize {
 		busy, err := w.runner.step(w.ctx)
-		w.must(err)
+		require.OK(w.t, err)
 		if !busy {
 			return
 		}
@@ -153,10 +147,10 @@ func (w *world) after(d time.Duration) {
 // tell has a device report on its newest version.
 func (w *world) tell(i int, change func(state *link.State, newest link.Version)) {
 	known, err := w.stored(w.ctx, w.pump(i))
-	w.must(err)
+	require.OK(w.t, err)
 	state := known.state
 	change(&state, link.Version{ID: known.wantedID, Number: known.Wanted})
-	w.must(w.note(w.agents[w.org][w.pump(i)], known.state, state))
+	require.OK(w.t, w.note(w.agents[w.org][w.pump(i)], known.state, state))
 }
 
 func (w *world) applies(devices ...int) {
@@ -184,14 +178,14 @@ func (w *world) finish() {
 func (w *world) apply(name string, c EdgeFleetChange) EdgeFleetResult {
 	w.t.Helper()
 	result, err := w.ApplyFleet(w.ctx, w.admin, w.org, name, c)
-	w.must(err)
+	require.OK(w.t, err)
 	return result
 }
 
 func (w *world) control(c EdgeFleetControl) {
 	w.t.Helper()
 	_, err := w.ControlFleet(w.ctx, w.admin, w.org, "pumps", c)
-	w.must(err)
+	require.OK(w.t, err)
 }
 
 func (w *world) set(name, value string, devices ...int) EdgeVariableResult {
@@ -201,7 +195,7 @@ func (w *world) set(name, value string, devices ...int) EdgeVariableResult {
 		changes = append(changes, EdgeVariableChange{Device: fmt.Sprint(i), Set: map[string]string{name: value}})
 	}
 	result, err := w.SetVariables(w.ctx, w.admin, w.org, changes)
-	w.must(err)
+	require.OK(w.t, err)
 	return result
 }
 
@@ -215,9 +209,9 @@ func (w *world) group(id string, in, out []int) {
 	}
 	if _, err := w.Devices.Group(w.ctx, w.admin, w.org, id); err != nil {
 		_, err = w.Devices.CreateGroup(w.ctx, w.admin, records.Group{Org: w.org, ID: id})
-		w.must(err)
+		require.OK(w.t, err)
 	}
-	w.must(w.Devices.ChangeGroupDevices(w.ctx, w.admin, w.org, id, names(in), names(out)))
+	require.OK(w.t, w.Devices.ChangeGroupDevices(w.ctx, w.admin, w.org, id, names(in), names(out)))
 }
 
 // is settles, and checks the states of a fleet and of its devices, as in "running: trial waiting".
@@ -225,9 +219,9 @@ func (w *world) is(name, want string) EdgeFleet {
 	w.t.Helper()
 	w.settle()
 	f, err := w.Fleet(w.ctx, w.admin, w.org, name)
-	w.must(err)
+	require.OK(w.t, err)
 	devices, _, err := w.FleetDevices(w.ctx, w.admin, w.org, name, "", iam.Page{Limit: 100})
-	w.must(err)
+	require.OK(w.t, err)
 	got := f.State + ":"
 	listed := map[string]int{}
 	for _, d := range devices {
@@ -253,9 +247,7 @@ func (w *world) wants(want string) {
 
 func (w *world) alerts(want string) {
 	w.t.Helper()
-	if err := sealed.Unseal(context.Background(), w.DB); err != nil {
-		w.t.Fatal(err)
-	}
+	require.OK(w.t, sealed.Unseal(context.Background(), w.DB))
 	if got := w.column(`SELECT rule FROM alert WHERE state = 'open' AND subject LIKE 'fleet %'`); got != want {
 		w.t.Errorf("the open alerts are %q, want %q", got, want)
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"unicode"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func FuzzAgentAnswer(f *testing.F) {
@@ -20,9 +22,7 @@ func FuzzAgentAnswer(f *testing.F) {
 		}
 		a.Report.Clip()
 		var wire bytes.Buffer
-		if err := Write(&wire, a); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, Write(&wire, a))
 		if err := Read(&wire, &b); err != nil || !reflect.DeepEqual(a.Report, b.Report) ||
 			len(b.Report.Problems) > MaxProblems || strings.ContainsFunc(b.Report.Reason, unicode.IsControl) {
 			t.Errorf("%+v became %+v: %v", a, b, err)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
@@ -17,13 +18,9 @@ var arrived = time.Date(2026, 10, 25, 1, 30, 5, 0, time.UTC)
 func pointsOf(t *testing.T, keys, points string) *points {
 	t.Helper()
 	config, err := plan.Parse(fmt.Sprintf("sources: [{name: s, address: 'mqtt://broker', %s points: [%s]}]", keys, points))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	p, err := newPoints(&config.Sources[0], arrived)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	return p
 }
 

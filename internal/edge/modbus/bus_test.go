@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
@@ -81,9 +82,7 @@ func (m *meter) poll(t *testing.T, scheme, keys string, polls int, between func(
 	synctest.Test(t, func(t *testing.T) {
 		x, err := plan.Parse("sources: [{name: m, address: '" + scheme + "://meter', " + keys +
 			" points: [{name: a, holding: 0}, {name: b, holding: 10}, {name: c, holding: 20}]}]")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		p := Poller{Source: x.Sources[0], Bus: NewBus(x.Sources[0])}
 		p.Bus.dial = func(context.Context, time.Duration) (line, error) {
 			ours, theirs := net.Pipe()

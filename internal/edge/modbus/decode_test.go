@@ -6,15 +6,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
 func sourceWith(t *testing.T, keys, points string) plan.Source {
 	t.Helper()
 	p, err := plan.Parse(fmt.Sprintf("sources: [{name: s, address: 'modbus://plc', %s points: [%s]}]", keys, points))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	return p.Sources[0]
 }
 

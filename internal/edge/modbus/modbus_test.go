@@ -9,6 +9,7 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
@@ -62,9 +63,7 @@ func TestBlocks(t *testing.T) {
 	} {
 		x, err := plan.Parse("sources: [{name: s, address: 'modbus://plc', " + option +
 			", points: [{name: a, holding: 5}, {name: b, holding: 1, type: int32}, {name: c, coil: 0}, {name: d, holding: 0}]}]")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		p := Poller{Source: x.Sources[0]}
 		p.join()
 		var got []string

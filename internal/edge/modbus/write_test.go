@@ -13,15 +13,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
 func output(t *testing.T, scheme, keys string) *plan.Output {
 	t.Helper()
 	list, err := plan.ParseWritable("sources: [{name: s, address: '" + scheme + "://drive', points: [{name: p, " + keys + "}]}]")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	return &list.Outputs[0]
 }
 
@@ -44,9 +43,7 @@ func TestWriteRequests(t *testing.T) {
 	} {
 		o := output(t, plan.ModbusTCP, x[0])
 		raw, err := o.Raw(x[1])
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		if got := fmt.Sprintf("% X", []byte(newWriteRequest(o, raw))); got != x[2] {
 			t.Errorf("%s = %s: got %s, want %s", x[0], x[1], got, x[2])
 		}

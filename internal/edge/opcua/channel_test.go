@@ -10,6 +10,8 @@ import (
 
 	"github.com/gopcua/opcua/ua"
 	"github.com/gopcua/opcua/uapolicy"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func securityBetween(own, peer tls.Certificate) security {
@@ -22,10 +24,10 @@ func securityBetween(own, peer tls.Certificate) security {
 func TestOnlyThePinnedKeyOpensAChannel(t *testing.T) {
 	s := securityBetween(agentIdentity(), plcIdentity())
 	for name, sender := range map[string]tls.Certificate{"pinned": plcIdentity(), "other": longIdentity()} {
-		c := &channel{security: s, asymmetric: protection{keys: must(s.asymmetric(s.policy)), encrypt: true}}
-		peer := protection{keys: must(securityBetween(sender, agentIdentity()).asymmetric(s.policy)), encrypt: true}
+		c := &channel{security: s, asymmetric: protection{keys: require.Value(s.asymmetric(s.policy)), encrypt: true}}
+		peer := protection{keys: require.Value(securityBetween(sender, agentIdentity()).asymmetric(s.policy)), encrypt: true}
 		header := wire([]byte("OPNF"), 0, 1, s.policy, string(sender.Leaf.Raw), -1)
-		_, _, err := c.verify(must(peer.seal(header, wire(1, 1))))
+		_, _, err := c.verify(require.Value(peer.seal(header, wire(1, 1))))
 		if errors.Is(err, errNotAuthentic) != (name == "other") {
 			t.Errorf("the %s key gives %v", name, err)
 		}
@@ -36,10 +38,10 @@ func TestChangedAndRepeatedChunksAreRefused(t *testing.T) {
 	s := securityBetween(agentIdentity(), plcIdentity())
 	ours, theirs := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
 	for _, encrypt := range []bool{false, true} {
-		keys := protection{keys: must(uapolicy.Symmetric(s.policy, ours, theirs)), encrypt: encrypt}
-		peer := protection{keys: must(uapolicy.Symmetric(s.policy, theirs, ours)), encrypt: encrypt}
+		keys := protection{keys: require.Value(uapolicy.Symmetric(s.policy, ours, theirs)), encrypt: encrypt}
+		peer := protection{keys: require.Value(uapolicy.Symmetric(s.policy, theirs, ours)), encrypt: encrypt}
 		c := &channel{security: s, token: token{7, keys}}
-		chunk := must(peer.seal(wire([]byte("MSGF"), 0, 1, 7), wire(5, 9, "value")))
+		chunk := require.Value(peer.seal(wire([]byte("MSGF"), 0, 1, 7), wire(5, 9, "value")))
 		for i := range chunk {
 			changed := slices.Clone(chunk)
 			changed[i] ^= 1

@@ -24,24 +24,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
 const timeout = time.Minute
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 // issue makes a certificate, which is self-signed if there is no issuer.
 func issue(name string, bits int, issuer *tls.Certificate) tls.Certificate {
-	key := must(rsa.GenerateKey(rand.Reader, bits))
+	key := require.Value(rsa.GenerateKey(rand.Reader, bits))
 	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: name}, URIs: []*url.URL{must(url.Parse("urn:" + name))},
+		Subject: pkix.Name{CommonName: name}, URIs: []*url.URL{require.Value(url.Parse("urn:" + name))},
 		NotBefore: time.Now().AddDate(-30, 0, 0), NotAfter: time.Now().AddDate(30, 0, 0),
 		BasicConstraintsValid: true, IsCA: name == "ca",
 		KeyUsage: x509.KeyUsageDigitalSignature | x509.KeyUsageContentCommitment | x509.KeyUsageKeyEncipherment |
@@ -51,8 +45,8 @@ func issue(name string, bits int, issuer *tls.Certificate) tls.Certificate {
 	if issuer == nil {
 		issuer = &tls.Certificate{Leaf: template, PrivateKey: key}
 	}
-	der := must(x509.CreateCertificate(rand.Reader, template, issuer.Leaf, key.Public(), issuer.PrivateKey))
-	return tls.Certificate{Certificate: append([][]byte{der}, issuer.Certificate...), PrivateKey: key, Leaf: must(x509.ParseCertificate(der))}
+	der := require.Value(x509.CreateCertificate(rand.Reader, template, issuer.Leaf, key.Public(), issuer.PrivateKey))
+	return tls.Certificate{Certificate: append([][]byte{der}, issuer.Certificate...), PrivateKey: key, Leaf: require.Value(x509.ParseCertificate(der))}
 }
 
 // The keys of 3,072 bits need two bytes for the size of the padding.
@@ -77,35 +71,31 @@ func nodeOPCUA(t *testing.T, args ...string) *plc {
 	if _, err := os.Stat(scripts + "node_modules/.installed-lock"); err != nil {
 		testtool.Missing(t, "node-opcua")
 	}
-	return startPLC(t, "node", append([]string{must(filepath.Abs(scripts + "server.cjs"))}, args...)...)
+	return startPLC(t, "node", append([]string{require.Value(filepath.Abs(scripts + "server.cjs"))}, args...)...)
 }
 
 func asyncua(t *testing.T) *plc {
 	python := testtool.Installed(t, "plant/bin/python")
-	return startPLC(t, python, must(filepath.Abs(scripts+"server.py")))
+	return startPLC(t, python, require.Value(filepath.Abs(scripts+"server.py")))
 }
 
 func startPLC(t *testing.T, program string, args ...string) *plc {
 	dir, identity := t.TempDir(), plcIdentity()
-	must(os.Stat(args[0])) // so that go test notices a change of the script
+	require.Value(os.Stat(args[0])) // so that go test notices a change of the script
 	files := map[string][]byte{
-		"key.pem": pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(identity.PrivateKey))}),
+		"key.pem": pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: require.Value(x509.MarshalPKCS8PrivateKey(identity.PrivateKey))}),
 	}
 	for _, der := range identity.Certificate {
 		files["cert.pem"] = append(files["cert.pem"], pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	}
 	for name, content := range files {
-		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, os.WriteFile(filepath.Join(dir, name), content, 0o600))
 	}
 	var complaints bytes.Buffer
 	c := exec.Command(program, args...)
 	c.Dir, c.Stderr, c.Env = dir, &complaints, append(os.Environ(), "HOME="+dir, "XDG_CONFIG_HOME="+dir)
-	p := &plc{in: must(c.StdinPipe()), out: json.NewDecoder(must(c.StdoutPipe()))}
-	if err := c.Start(); err != nil {
-		t.Fatal(err)
-	}
+	p := &plc{in: require.Value(c.StdinPipe()), out: json.NewDecoder(require.Value(c.StdoutPipe()))}
+	require.OK(t, c.Start())
 	t.Cleanup(func() {
 		_ = c.Process.Kill()
 		_ = c.Wait()
@@ -146,14 +136,13 @@ func (p *plc) until(t *testing.T, n int, command ...any) {
 
 func await(t *testing.T, condition func() (met bool, state any)) {
 	t.Helper()
-	for deadline, tick := time.Now().Add(timeout), time.Tick(20*time.Millisecond); ; <-tick {
-		met, state := condition()
-		if met {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("still waiting: %.3000s", fmt.Sprint(state))
-		}
+	var state any
+	met := require.Poll(timeout, func() (met bool) {
+		met, state = condition()
+		return met
+	})
+	if !met {
+		t.Fatalf("still waiting: %.3000s", fmt.Sprint(state))
 	}
 }
 
@@ -167,7 +156,7 @@ type cable struct {
 }
 
 func newCable(t *testing.T, to string) *cable {
-	listener := must(net.Listen("tcp", "127.0.0.1:0"))
+	listener := require.Value(net.Listen("tcp", "127.0.0.1:0"))
 	c := &cable{address: listener.Addr().String()}
 	c.to.Store(&to)
 	t.Cleanup(func() {
@@ -231,7 +220,7 @@ func newServer(name, address, keys string, nodes ...string) *Server {
 		points = append(points, fmt.Sprintf("{name: p%d, node: %q}", i, node))
 	}
 	text := fmt.Sprintf("sources: [{name: %s, address: 'opc.tcp://%s', %s, points: [%s]}]", name, address, keys, strings.Join(points, ", "))
-	return &Server{Source: must(plan.Parse(text)).Sources[0], Identity: func() (tls.Certificate, error) { return agentIdentity(), nil }}
+	return &Server{Source: require.Value(plan.Parse(text)).Sources[0], Identity: func() (tls.Certificate, error) { return agentIdentity(), nil }}
 }
 
 // A recorder runs a Server as the agent does, and keeps what it reports.

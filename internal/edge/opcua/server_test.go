@@ -13,6 +13,7 @@ import (
 	"github.com/gopcua/opcua/id"
 	"github.com/gopcua/opcua/ua"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/edge/plan"
@@ -104,9 +105,9 @@ func TestAsyncua(t *testing.T) {
 func testPolicies(t *testing.T, p *plc) {
 	s := newServer("policies", p.address, fast, "i=1")
 	s.Password = secret.New("open sesame")
-	c := must(openChannel(t.Context(), &s.Source, noSecurity))
+	c := require.Value(openChannel(t.Context(), &s.Source, noSecurity))
 	defer c.close()
-	r := must((&session{channel: c}).call(t.Context(), &ua.GetEndpointsRequest{}, id.GetEndpointsResponse_Encoding_DefaultBinary))
+	r := require.Value((&session{channel: c}).call(t.Context(), &ua.GetEndpointsRequest{}, id.GetEndpointsResponse_Encoding_DefaultBinary))
 	endpoints := slices.DeleteFunc(r.endpoints(), func(e *endpoint) bool { return !slices.Contains(policies, e.policy) })
 	if len(endpoints) != 2*len(policies) {
 		t.Errorf("the server has %d secure endpoints", len(endpoints))
@@ -117,7 +118,7 @@ func testPolicies(t *testing.T, p *plc) {
 	for _, e := range endpoints {
 		for user, identity := range map[string]tls.Certificate{"": agentIdentity(), "reader": longIdentity()} {
 			s.Source.Username, s.Identity = user, func() (tls.Certificate, error) { return identity, nil }
-			session, err := openSession(t.Context(), must(s.credentials(map[string]*endpoint{"encrypt": e})))
+			session, err := openSession(t.Context(), require.Value(s.credentials(map[string]*endpoint{"encrypt": e})))
 			if err != nil {
 				t.Fatalf("%s, %v, user %q: %v", e.policy, e.mode, user, err)
 			}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gopcua/opcua/ua"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
@@ -25,13 +26,13 @@ func wire(parts ...any) (b []byte) {
 		case int:
 			b = binary.LittleEndian.AppendUint32(b, uint32(v))
 		default:
-			b = must(binary.Append(b, binary.LittleEndian, v))
+			b = require.Value(binary.Append(b, binary.LittleEndian, v))
 		}
 	}
 	return b
 }
 
-func encoded(value any) []byte { return must(ua.MustVariant(value).Encode()) }
+func encoded(value any) []byte { return require.Value(ua.MustVariant(value).Encode()) }
 
 // structure returns a variant with a structure whose encoding ID is its name in testDictionary.
 func structure(name string, body ...any) []byte {
@@ -163,7 +164,7 @@ func decodeAll(data []byte) {
 	decodeDefinition((&reader{rest: data}).dataValue(0))
 	_, _, _ = (&session{}).appendReferences(nil, &reader{rest: data})
 
-	keys := protection{keys: must(noSecurity.asymmetric(""))}
+	keys := protection{keys: require.Value(noSecurity.asymmetric(""))}
 	c := &channel{security: noSecurity, asymmetric: keys, token: token{protection: keys}}
 	for in := bytes.NewReader(data); ; {
 		chunk, err := readFrame(in)
@@ -179,7 +180,7 @@ func decodeAll(data []byte) {
 func FuzzAnswer(f *testing.F) {
 	changes := wire(1, 5, byte(ua.DataValueValue), encoded([]string{"a"}), -1)
 	f.Add(wire(1, int64(0), 1, []byte{1, 0, 0x2b, 3, 1}, string(changes)))
-	f.Add(must(ua.Encode([]*ua.EndpointDescription{{Server: &ua.ApplicationDescription{ApplicationName: ua.NewLocalizedText("PLC")}}})))
+	f.Add(require.Value(ua.Encode([]*ua.EndpointDescription{{Server: &ua.ApplicationDescription{ApplicationName: ua.NewLocalizedText("PLC")}}})))
 	f.Add(wire(byte(ua.DataValueValue), encoded(ua.NewExtensionObject(&ua.StructureDefinition{
 		DefaultEncodingID: standardNode(1), BaseDataType: standardNode(22),
 		Fields: []*ua.StructureField{{Name: "A", Description: ua.NewLocalizedText(""), DataType: standardNode(1)}},
@@ -208,12 +209,12 @@ func TestNodeIDs(t *testing.T) {
 		"i=2258", "s=a;b", "nsu=urn:a%3Bb%25;i=70000", `nsu=urn:a%3Bb%25;s="DB1"."x;y"`, "nsu=urn:a%3Bb%25;b=3q0=",
 		"nsu=urn:a%3Bb%25;g=02962B91-0A75-0AE6-0D28-0404DC7DAF63", "ns=9;i=1",
 	} {
-		sent := must(ua.Encode(must(parseNode(text, namespaces))))
+		sent := require.Value(ua.Encode(require.Value(parseNode(text, namespaces))))
 		if got := formatNode((&reader{rest: sent}).nodeID(), namespaces); got != text {
 			t.Errorf("%s comes back as %s", text, got)
 		}
 	}
-	if node := must(parseNode("nsu=http://plc/a%20b;i=1", namespaces)); node.Namespace() != 2 {
+	if node := require.Value(parseNode("nsu=http://plc/a%20b;i=1", namespaces)); node.Namespace() != 2 {
 		t.Errorf("a URI as the server has it gives %v", node)
 	}
 	for _, text := range []string{"ns=70000;i=1", "i=9999999999", "ns=1;g=x", "ns=1;b=!"} {

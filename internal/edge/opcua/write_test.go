@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
@@ -20,13 +21,13 @@ func writeNode(t *testing.T, source, address, node, kind, value string, check fu
 		keys = "type: uint64, min: 0, max: 18446744073709551615"
 	}
 	text := fmt.Sprintf("sources: [{name: s, address: 'opc.tcp://%s', security: none, points: [{name: p, node: %q, %s}]}]", address, s.Source.Points[0].Node, keys)
-	o := &must(plan.ParseWritable(text)).Outputs[0]
+	o := &require.Value(plan.ParseWritable(text)).Outputs[0]
 	output, err := s.Output(t.Context(), o)
 	if err != nil {
 		return "", err
 	}
 	defer output.Close()
-	_, err = output.Write(t.Context(), must(o.Raw(value)), plan.Permit{Deadline: time.Now().Add(timeout), Check: check})
+	_, err = output.Write(t.Context(), require.Value(o.Raw(value)), plan.Permit{Deadline: time.Now().Add(timeout), Check: check})
 	if err != nil {
 		return "", err
 	}

@@ -3,6 +3,8 @@ package plan
 import (
 	"fmt"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestScaling(t *testing.T) {
@@ -22,9 +24,7 @@ func TestScaling(t *testing.T) {
 		{"scale: 0x10, offset: 1e1", int64(1), int64(26)},
 	} {
 		x, err := Parse(fmt.Sprintf("sources: [{name: s, address: 'modbus://plc', points: [{name: p, holding: 0, %s}]}]", c.keys))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		if got, fault := x.Sources[0].Points[0].Convert(c.raw, 0); got != c.want || fault != "" {
 			t.Errorf("%v with %s is %v %s, want %v", c.raw, c.keys, got, fault, c.want)
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 const clean = "sources:\n  - name: a\n    address: modbus://plc\n    points:\n      - {name: p, holding: 10, type: float32, order: CDAB, count: 2}\n"
@@ -83,9 +84,7 @@ func TestMistakes(t *testing.T) {
 func TestTheManualsExamples(t *testing.T) {
 	for _, page := range []string{"edge-sources.md", "modbus.md", "opc-ua.md"} {
 		b, err := os.ReadFile("../../../docs/reference/" + page)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		for _, rest := range strings.Split(string(b), "```yaml\n")[1:] {
 			text, _, _ := strings.Cut(rest, "```")
 			if p, err := Parse(text); err != nil || p.Warnings != nil {

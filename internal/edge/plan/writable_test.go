@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf16"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func modbusList(points string) string {
@@ -70,9 +72,7 @@ func TestWritableAsPeopleSaveIt(t *testing.T) {
 	}
 	for _, saved := range []string{text, "\ufeff" + text, string(wide)} {
 		list, err := ParseWritable(saved)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		o := list.Find("s.p")
 		lowest, highest := o.Range()
 		if got := fmt.Sprintln(o.Place(), lowest, highest, o.Point.Unit); got != "modbus://plc:502 unit 1 holding 10 -10 20 °C\n" {
@@ -108,9 +108,7 @@ func TestRawValues(t *testing.T) {
 		{"type: bool", "0", "takes true or false"},
 	} {
 		list, err := ParseWritable(nodeList("{name: p, node: 'nsu=u;i=1', " + x[0] + "}"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		raw, err := list.Outputs[0].Raw(x[1])
 		if err == nil && fmt.Sprintf("%T %[1]v", raw) != x[2] || err != nil && !strings.Contains(err.Error(), x[2]) {
 			t.Errorf("%s, %s: got %T %[3]v, %v; want %s", x[0], x[1], raw, err, x[2])

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
@@ -24,9 +25,7 @@ type bench struct {
 func newBench(t *testing.T, points string) *bench {
 	t.Helper()
 	p, err := plan.Parse("sources: [{name: s, address: 'mqtt://broker', points: [" + points + "]}]")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	b := &bench{t: t, began: time.Now()}
 	b.Plant = New(p, Files{}, b.keep, slog.New(slog.DiscardHandler))
 	return b
@@ -161,9 +160,7 @@ func TestRenamedSourceKeepsItsHealth(t *testing.T) {
 	parse := func(first, second string) *Plant {
 		p, err := plan.Parse(fmt.Sprintf(`sources: [{name: %s, address: 'mqtt://one', points: [{name: a, topic: a}]},
 			{name: %s, address: 'mqtt://two', points: [{name: a, topic: a}]}]`, first, second))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		return New(p, Files{}, nil, slog.New(slog.DiscardHandler))
 	}
 	got := parse("renamed", "b").HealthBefore(parse("a", "b"), map[string]string{"a": "", "b": "dead"})

@@ -7,6 +7,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
@@ -116,9 +117,7 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		wide = append(wide, byte(unit), byte(unit>>8))
 	}
 	want, err := Import([]byte(clean), Options{Address: meter})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	for name, file := range map[string]string{
 		"byte order mark": "\uFEFF" + clean,
 		"CRLF":            strings.ReplaceAll(clean, "\n", "\r\n"),

@@ -9,6 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/edge/plan"
 )
 
@@ -54,9 +55,7 @@ sources:
 func TestTextStaysText(t *testing.T) {
 	for _, value := range []string{"1.10", "007", "null", "~", "true", "no", "1e3", "2026-01-01", "°C", "${u}", ""} {
 		text, err := render("sources: [{name: s, address: 'modbus://h', points: [{name: p, holding: 0, unit: ${u}}]}]", map[string]string{"u": value})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		p, _ := plan.Parse(text)
 		if got := p.Sources[0].Points[0].Unit; got != value {
 			t.Errorf("%q became %q", value, got)
@@ -99,9 +98,7 @@ func FuzzValue(f *testing.F) {
 		f.Add(value)
 	}
 	template, err := Parse("a: ${v}\nb: {c: ${v}, d: ['${v}', \"${v}\", ${v}]}\ne:\n- ${v}\n- x${v}${v} # ${v}\n")
-	if err != nil {
-		f.Fatal(err)
-	}
+	require.OK(f, err)
 	type shape struct {
 		A string
 		B struct {
@@ -115,9 +112,7 @@ func FuzzValue(f *testing.F) {
 			return
 		}
 		fills, err := template.Fill(Device{Values: map[string]string{"v": v}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		want := shape{A: v, E: []string{v, "x" + v + v}}
 		want.B.C, want.B.D = v, []string{v, v, v}
 		var got shape
@@ -195,9 +190,7 @@ func FuzzSheet(f *testing.F) {
 
 func TestVariableInAnotherCaseIsRefused(t *testing.T) {
 	template, err := Parse("variables:\n  order: in-order\nbacklog: ${order}\n")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	_, err = template.Render(Device{Values: map[string]string{"Order": "live-first"}})
 	if err == nil || !strings.Contains(err.Error(), "it has the variable Order, and the template uses order") {
 		t.Error(err)

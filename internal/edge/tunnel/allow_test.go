@@ -2,13 +2,13 @@ package tunnel
 
 import (
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestAllowList(t *testing.T) {
 	list, err := ParseAllowList([]string{"192.0.2.20:22", " HMI.example:80", "198.51.100.0/24:5900-5909", "[2001:db8::/64]:443"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	for target, want := range map[string]bool{
 		"192.0.2.20:22":          true,
 		"[::ffff:192.0.2.20]:22": true,

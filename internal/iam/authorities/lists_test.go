@@ -11,23 +11,18 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestLargeListsAreReadOneAtATime(t *testing.T) {
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	now := time.Now()
 	public, key, err := ed25519.GenerateKey(nil)
-	check(err)
+	require.OK(t, err)
 	template := &x509.Certificate{SerialNumber: big.NewInt(1), IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCRLSign}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, public, key)
-	check(err)
+	require.OK(t, err)
 	issuer, err := x509.ParseCertificate(der)
-	check(err)
+	require.OK(t, err)
 	listOf := func(entries int) []byte {
 		list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: now, NextUpdate: now.Add(time.Hour)}
 		for i := range entries {
@@ -35,20 +30,20 @@ func TestLargeListsAreReadOneAtATime(t *testing.T) {
 			list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, entry)
 		}
 		file, err := x509.CreateRevocationList(rand.Reader, list, issuer, key)
-		check(err)
+		require.OK(t, err)
 		return file
 	}
 	const entries = 15_000
 	small, large := listOf(10), listOf(entries)
 	var l lists
 	x, _, err := l.enter(listKey{}, &revocationList{by: &ClientAuthority{Certificate: issuer}})
-	check(err)
+	require.OK(t, err)
 
 	l.large <- struct{}{} // another large list is being read
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	_, err = l.read(ended, small, x, now)
-	check(err)
+	require.OK(t, err)
 	if _, err := l.read(ended, large, x, now); errs.CodeOf(err) != errs.Unavailable {
 		t.Errorf("a second large list: %v", err)
 	}
@@ -58,7 +53,7 @@ func TestLargeListsAreReadOneAtATime(t *testing.T) {
 	runtime.GC()
 	runtime.ReadMemStats(&before)
 	list, err := l.read(t.Context(), large, x, now)
-	check(err)
+	require.OK(t, err)
 	runtime.GC()
 	runtime.ReadMemStats(&after)
 	kept := int(after.HeapAlloc) - int(before.HeapAlloc)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
@@ -35,7 +36,7 @@ func TestRevokeOutside(t *testing.T) {
 	refs := map[string]auth.Ref{}
 	for name, c := range certs {
 		g, err := w.Verifier.Verify(ctx, iamtest.Showing(c))
-		iamtest.Check(t, err)
+		require.OK(t, err)
 		refs[name] = g.Ref()
 	}
 	revoked := map[string]bool{}
@@ -52,7 +53,7 @@ func TestRevokeOutside(t *testing.T) {
 		v := certificates.Revocation{Scope: row.scope, User: row.user, Reason: "key-compromise"}
 		v.Org = "plant1"
 		planned, err := w.Certificates.PreviewRevocation(ctx, w.Admin, v)
-		iamtest.Check(t, err)
+		require.OK(t, err)
 		hit, err := w.Certificates.Revoke(ctx, w.Admin, v)
 		if err != nil || hit != planned || hit != (certificates.Hit{Certificates: 1, Devices: 1, Outside: 1}) {
 			t.Fatalf("%s: planned %+v, hit %+v, %v", row.hits, planned, hit, err)
@@ -68,7 +69,7 @@ func TestRevokeOutside(t *testing.T) {
 	}
 
 	// A revocation outlives the device, which a new certificate can register again.
-	iamtest.Check(t, w.Devices.DeleteDevice(ctx, w.Admin, "plant1", "t", "a"))
+	require.OK(t, w.Devices.DeleteDevice(ctx, w.Admin, "plant1", "t", "a"))
 	w.SignsIn(t, iamtest.Showing(certs["a"]), "")
 	_, err := w.Devices.Device(ctx, w.Admin, "plant1", "t", "a")
 	iamtest.WantCode(t, err, errs.NotFound)
@@ -88,7 +89,7 @@ func TestRevokeOutside(t *testing.T) {
 	iamtest.WantCode(t, err, errs.Invalid)
 
 	page, next, err := w.Certificates.OutsideRevocations(ctx, w.Admin, "plant1", iam.Page{Limit: 4})
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	rest, _, err := w.Certificates.OutsideRevocations(ctx, w.Admin, "plant1", iam.Page{After: next})
 	if err != nil || len(page) != 4 || len(rest) != 2 {
 		t.Errorf("listed %v and %v: %v", page, rest, err)
@@ -112,16 +113,16 @@ func TestRevokeOutsideSparesOthers(t *testing.T) {
 		return iamtest.Second(w.Certificates.Revoke(ctx, a, v))
 	}
 	bothSignIn()
-	iamtest.Check(t, revoke(w.Admin, "", "ann")) // her certificate is the whole fleet's
+	require.OK(t, revoke(w.Admin, "", "ann")) // her certificate is the whole fleet's
 	iamtest.WantCode(t, revoke(w.Admin, certificates.SerialOf(bob.Certificate), ""), errs.Conflict)
 	key, _, err := w.Applications.CreateApplication(ctx, w.Admin,
 		records.Application{Org: "plant1", Name: "devices", Permissions: []string{"device:credential"}})
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	keeper := iam.Actor{Principal: auth.Principal{Org: "plant1", Kind: auth.Application, ID: key.Key}}
 	iamtest.WantCode(t, revoke(keeper, "", "bob"), errs.Denied)
-	iamtest.Check(t, revoke(keeper, "", ""))
+	require.OK(t, revoke(keeper, "", ""))
 	bothSignIn()
-	iamtest.Check(t, revoke(w.Admin, "", ""))
+	require.OK(t, revoke(w.Admin, "", ""))
 	w.SignsIn(t, ann, "")
 	w.SignsIn(t, bob, "")
 }
@@ -156,7 +157,7 @@ func TestEnrolledCertificateIgnoresUserName(t *testing.T) {
 
 	// An ignored password is no second proof.
 	_, err := w.Networks.SetPolicies(t.Context(), w.Admin, "plant2", networks.Policies{Default: networks.PolicyBoth})
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	w.SignsIn(t, login("plant2", "any", "plant2/d", "wrong"), "")
 	w.SignsIn(t, login("plant2", "any", "plant2/d", token), "device:plant2:t:d")
 }

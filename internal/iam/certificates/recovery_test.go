@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
@@ -21,7 +22,7 @@ func TestDefaultRecoveryCoversWeekendsAndHolidays(t *testing.T) {
 		c = p.mustRenew(t, c, iamtest.NewCSR(t))
 	}
 	// A limit that is set later counts from then on.
-	iamtest.Check(t, p.Certificates.SetRecovery(t.Context(), p.Admin, p.org, certificates.RecoveryPolicy{Days: 7, Times: 1}))
+	require.OK(t, p.Certificates.SetRecovery(t.Context(), p.Admin, p.org, certificates.RecoveryPolicy{Days: 7, Times: 1}))
 	p.age(t, 3*oneDay)
 	c = p.mustRenew(t, c, iamtest.NewCSR(t))
 	p.age(t, 3*oneDay)
@@ -35,9 +36,9 @@ func TestDeviceThatIsRevokedWhileOffStaysOut(t *testing.T) {
 			p := newParty(t)
 			c := p.Enrolled(t, p.org)
 			p.age(t, 3*oneDay)
-			iamtest.Check(t, p.Exec(t, `UPDATE ca_certificate SET not_after = 1 WHERE profile = 'device'`))
+			require.OK(t, p.Exec(t, `UPDATE ca_certificate SET not_after = 1 WHERE profile = 'device'`))
 			if by == "serial" {
-				iamtest.Check(t, p.Certificates.RevokeCertificate(t.Context(), p.Admin, p.org, "t", "d", certificates.SerialOf(c)))
+				require.OK(t, p.Certificates.RevokeCertificate(t.Context(), p.Admin, p.org, "t", "d", certificates.SerialOf(c)))
 			} else {
 				scope := map[string]ca.Scope{"organisation": {Org: p.org}, "device": {Org: p.org, Type: "t", Device: "d"}}[by]
 				hit, err := p.Certificates.Revoke(t.Context(), p.Admin, certificates.Revocation{Scope: scope, Reason: "key-compromise"})
@@ -55,13 +56,13 @@ func TestRevocationEndsARenewalThatIsUnderWay(t *testing.T) {
 	p := newParty(t)
 	c := p.Enrolled(t, p.org)
 	who, err := ca.PrincipalOf(c)
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	csr, err := ca.ParseRequest(iamtest.NewCSR(t))
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	next, err := certificates.MayRenew(t.Context(), p.Certificates, who, certificates.ShownOf(c), certificates.KeyOf(csr.RawSubjectPublicKeyInfo), "")
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	_, err = p.Certificates.Revoke(t.Context(), p.Admin, certificates.Revocation{Scope: ca.Scope{Org: p.org}, Reason: "key-compromise"})
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	if _, err := certificates.Certify(t.Context(), p.Certificates, iam.Actor{Principal: who}, csr, next); err == nil {
 		t.Error("the revoked certificate has a successor")
 	}
@@ -74,9 +75,9 @@ func TestOwnerIsWarnedOnlyBeforeALockout(t *testing.T) {
 		p.age(t, d)
 		now := p.Core().Now()
 		late, err := p.Certificates.Late(t.Context(), now.Add(-d), now)
-		iamtest.Check(t, err)
+		require.OK(t, err)
 		near, err := p.Certificates.NearLockout(t.Context(), now.Add(-d), now)
-		iamtest.Check(t, err)
+		require.OK(t, err)
 		if len(late) != wantLate || len(near) != wantNear {
 			t.Fatalf("late: %+v, near a lockout: %+v", late, near)
 		}
@@ -93,7 +94,7 @@ func TestOwnerIsWarnedOnlyBeforeALockout(t *testing.T) {
 	}
 	after(oneDay, 0, 0)
 
-	iamtest.Check(t, p.Certificates.SetRecovery(t.Context(), p.Admin, p.org, certificates.RecoveryPolicy{Days: 60, Times: 1}))
+	require.OK(t, p.Certificates.SetRecovery(t.Context(), p.Admin, p.org, certificates.RecoveryPolicy{Days: 60, Times: 1}))
 	p.mustRenew(t, c, iamtest.NewCSR(t))
 	after(21*time.Hour, 1, 1) // that was its last time
 }

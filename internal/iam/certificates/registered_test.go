@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
@@ -20,7 +21,7 @@ import (
 func registerThing(t *testing.T, w *iamtest.World, org auth.OrgID, id string, cert *x509.Certificate) {
 	t.Helper()
 	w.NewDevice(t, records.Device{Org: org, Type: "t", ID: id})
-	iamtest.Check(t, registerFor(t, w, org, id, cert))
+	require.OK(t, registerFor(t, w, org, id, cert))
 }
 
 func registerFor(t *testing.T, w *iamtest.World, org auth.OrgID, id string, cert *x509.Certificate) error {
@@ -50,13 +51,13 @@ func TestRegistrationStaysInItsOrganisation(t *testing.T) {
 	w.SignsIn(t, byHost, "")
 	registerThing(t, w, "plant2", macName, cert)
 	_, err := w.Certificates.Revoke(t.Context(), w.Admin, certificates.Revocation{Scope: ca.Scope{Org: "plant1"}, Reason: "cessation"})
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	w.SignsIn(t, byHost, "device:plant2:t:"+macName)
 	w.SignsIn(t, iamtest.Showing(signed), "device:plant2:t:signed")
 	w.SignsIn(t, auth.Credentials{ClientID: "d:plant2:t:" + macName, Certificate: cert}, "device:plant2:t:"+macName)
 	w.SignsIn(t, auth.Credentials{ClientID: "d:plant2:t:signed", Certificate: cert}, "")
 
-	iamtest.Check(t, w.Hostnames.SetDefaultOrg(t.Context(), w.Admin, ""))
+	require.OK(t, w.Hostnames.SetDefaultOrg(t.Context(), w.Admin, ""))
 	w.SignsIn(t, iamtest.Showing(cert), "")
 }
 
@@ -88,7 +89,7 @@ func TestRevokeRegistered(t *testing.T) {
 		if state == "used" {
 			open = w.SignsIn(t, iamtest.Showing(cert), "device:plant1:t:"+id)
 			_, err := w.Verifier.Renew(ctx, open.Ref())
-			iamtest.Check(t, err)
+			require.OK(t, err)
 		}
 		v := map[string]certificates.Revocation{
 			"device":      {Scope: ca.Scope{Type: "t", Device: id}},
@@ -106,7 +107,7 @@ func TestRevokeRegistered(t *testing.T) {
 			_, err := w.Verifier.Renew(ctx, open.Ref())
 			iamtest.WantCode(t, err, errs.Unauthenticated)
 		}
-		iamtest.Check(t, w.Devices.DeleteDevice(ctx, w.Admin, "plant1", "t", id))
+		require.OK(t, w.Devices.DeleteDevice(ctx, w.Admin, "plant1", "t", id))
 		iamtest.WantCode(t, registerFor(t, w, "plant1", "bystander", cert), errs.Conflict)
 	}
 
@@ -115,8 +116,8 @@ func TestRevokeRegistered(t *testing.T) {
 	open := w.SignsIn(t, iamtest.Showing(bystander), "device:plant1:t:bystander")
 	w.NewDevice(t, records.Device{Org: "plant1", Type: "t", ID: "right"})
 	iamtest.WantCode(t, registerFor(t, w, "plant1", "right", bystander), errs.Conflict)
-	iamtest.Check(t, w.Certificates.Unregister(ctx, w.Admin, "plant1", ca.Fingerprint(bystander)))
-	iamtest.Check(t, registerFor(t, w, "plant1", "right", bystander))
+	require.OK(t, w.Certificates.Unregister(ctx, w.Admin, "plant1", ca.Fingerprint(bystander)))
+	require.OK(t, registerFor(t, w, "plant1", "right", bystander))
 	_, err := w.Verifier.Renew(ctx, open.Ref())
 	iamtest.WantCode(t, err, errs.Unauthenticated)
 	w.SignsIn(t, iamtest.Showing(bystander), "device:plant1:t:right")

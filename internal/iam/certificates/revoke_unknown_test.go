@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
@@ -27,9 +28,9 @@ func TestRevocationThatWouldMissIsRefused(t *testing.T) {
 	iamtest.WantCode(t, revokeIn(t, w, org, "abc", "", ""), errs.NotFound)
 	iamtest.WantCode(t, revokeIn(t, w, other, certificates.SerialOf(cert), "", ""), errs.NotFound)
 
-	iamtest.Check(t, revokeIn(t, w, other, certificates.SerialOf(cert), certificates.AnyKey, ""))
+	require.OK(t, revokeIn(t, w, other, certificates.SerialOf(cert), certificates.AnyKey, ""))
 	w.SignsIn(t, iamtest.CertLogin(org, "t:d", cert), "device:"+string(org)+":t:d")
-	iamtest.Check(t, revokeIn(t, w, org, certificates.SerialOf(cert), certificates.AnyKey, ""))
+	require.OK(t, revokeIn(t, w, org, certificates.SerialOf(cert), certificates.AnyKey, ""))
 	w.SignsIn(t, iamtest.CertLogin(org, "t:d", cert), "")
 }
 
@@ -40,17 +41,17 @@ func TestForgottenCertificateStaysRevoked(t *testing.T) {
 			renewed := p.mustRenew(t, p.Enrolled(t, p.org), iamtest.NewCSR(t))
 			shown := certificates.ShownOf(renewed)
 			for _, table := range []string{"device_certificate", "ca_certificate"} {
-				iamtest.Check(t, p.Exec(t, `DELETE FROM `+table+` WHERE serial = '`+shown.Serial+`'`))
+				require.OK(t, p.Exec(t, `DELETE FROM `+table+` WHERE serial = '`+shown.Serial+`'`))
 			}
 			iamtest.WantCode(t, revokeIn(t, p.World, p.org, shown.Serial, "", ""), errs.NotFound)
 			key, revoked := map[string]string{"file": shown.Key, "serial": certificates.AnyKey}[by]
 			if revoked {
-				iamtest.Check(t, revokeIn(t, p.World, p.org, shown.Serial, key, ""))
+				require.OK(t, revokeIn(t, p.World, p.org, shown.Serial, key, ""))
 			}
 
 			who, err := ca.PrincipalOf(renewed)
-			iamtest.Check(t, err)
-			iamtest.Check(t, p.Certificates.Readmit(t.Context(), who, renewed, time.Now().Add(time.Hour), p.CA.Adopt))
+			require.OK(t, err)
+			require.OK(t, p.Certificates.Readmit(t.Context(), who, renewed, time.Now().Add(time.Hour), p.CA.Adopt))
 			_, connect := p.Verifier.Verify(t.Context(), iamtest.CertLogin(p.org, "t:d", renewed))
 			_, renew := p.renews(t, renewed, iamtest.NewCSR(t))
 			if (connect != nil) != revoked || (renew != nil) != revoked {
@@ -68,11 +69,11 @@ func TestSerialAloneRevokesACertificateOfAnOwnCA(t *testing.T) {
 	open := w.SignsIn(t, iamtest.Showing(used), "user:plant1:ann")
 	iamtest.WantCode(t, revokeIn(t, w, "plant1", "", "", ca.Fingerprint(used)), errs.NotFound)
 
-	iamtest.Check(t, revokeIn(t, w, "plant1", certificates.SerialOf(unseen), certificates.AnyKey, ""))
+	require.OK(t, revokeIn(t, w, "plant1", certificates.SerialOf(unseen), certificates.AnyKey, ""))
 	w.SignsIn(t, iamtest.Showing(unseen), "")
 	w.SignsIn(t, iamtest.Showing(used), "user:plant1:ann")
 
-	iamtest.Check(t, revokeIn(t, w, "plant1", certificates.SerialOf(used), certificates.AnyKey, ""))
+	require.OK(t, revokeIn(t, w, "plant1", certificates.SerialOf(used), certificates.AnyKey, ""))
 	_, err := w.Verifier.Renew(t.Context(), open.Ref())
 	iamtest.WantCode(t, err, errs.Unauthenticated)
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -16,7 +17,7 @@ const macName = "02:00:00:12:34:56"
 func TestThingNames(t *testing.T) {
 	w, ctx := iamtest.Plants(t), t.Context()
 	_, err := w.Orgs.CreateOrg(ctx, w.Admin, records.Org{ID: "watson", Profile: records.ProfileIoT2})
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	w.NewType(t, "watson", "t", records.ClassDevice)
 	for _, typ := range []string{"t", "u", "plant1"} {
 		w.NewType(t, "plant1", typ, records.ClassDevice)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -54,13 +55,13 @@ func TestKeysFollowRotation(t *testing.T) {
 	}
 	fleet.Wait()
 	current := w.SignsIn(t, iamtest.NameLogin("", token), annOfPlant1)
-	iamtest.Check(t, iamtest.Second(w.Verifier.Renew(ctx, old.Ref())))
+	require.OK(t, iamtest.Second(w.Verifier.Renew(ctx, old.Ref())))
 
 	// Tokens with unknown keys cause no more, and neither does a refresh that is not due.
 	stranger := jwttest.New(t)
 	stranger.AddKey("unknown")
 	refusedFor(t, w, iamtest.NameLogin("", stranger.Token("ann", map[string]any{"iss": p.URL})), "names no key")
-	iamtest.Check(t, w.Credentials.RefreshDueKeys(ctx))
+	require.OK(t, w.Credentials.RefreshDueKeys(ctx))
 	if n := p.Fetches(); n != 2 {
 		t.Errorf("%d fetches, want the first and one more", n)
 	}
@@ -69,12 +70,12 @@ func TestKeysFollowRotation(t *testing.T) {
 	reader := w.Core().Feed.Subscribe()
 	defer w.Core().Feed.Unsubscribe(reader)
 	w.Clock.Move(credentials.RefreshEvery)
-	iamtest.Check(t, w.Credentials.RefreshDueKeys(ctx))
+	require.OK(t, w.Credentials.RefreshDueKeys(ctx))
 	if change := <-reader.C; !change.Covers(old.Principal()) {
 		t.Errorf("the change is told of %v", change)
 	}
 	iamtest.WantCode(t, iamtest.Second(w.Verifier.Renew(ctx, old.Ref())), errs.Unauthenticated)
-	iamtest.Check(t, iamtest.Second(w.Verifier.Renew(ctx, current.Ref())))
+	require.OK(t, iamtest.Second(w.Verifier.Renew(ctx, current.Ref())))
 	w.SignsIn(t, iamtest.NameLogin("", oldToken), "")
 
 	// A new key under the old kid is a rotation too.
@@ -96,7 +97,7 @@ func TestKeysSurviveBadAnswers(t *testing.T) {
 	w.Core().KeysMissing = func(auth.OrgID, string) { reports++ }
 	status := func() credentials.KeyStatus {
 		i, err := w.Credentials.Issuer(ctx, w.Admin, "plant1", "idp")
-		iamtest.Check(t, err)
+		require.OK(t, err)
 		return w.Credentials.KeyStatus(i)
 	}
 	w.Clock.Move(credentials.RefreshEvery)
@@ -114,7 +115,7 @@ func TestKeysSurviveBadAnswers(t *testing.T) {
 		{http.RedirectHandler(strings.Replace(p.URL, "https", "http", 1), http.StatusFound).ServeHTTP, "does not use HTTPS"},
 	} {
 		p.Answer(c.answer)
-		iamtest.Check(t, w.Credentials.RefreshDueKeys(ctx))
+		require.OK(t, w.Credentials.RefreshDueKeys(ctx))
 		if got := status().Problem; !strings.Contains(got, c.problem) || reports != n+1 {
 			t.Errorf("problem %q after %d reports, want %q", got, reports, c.problem)
 		}

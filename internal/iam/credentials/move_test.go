@@ -9,6 +9,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
@@ -24,17 +25,17 @@ func moveSecrets(t *testing.T, w *iamtest.World, org auth.OrgID) (*iamtest.World
 	t.Helper()
 	to := iamtest.NewWorld(t)
 	_, err := to.Orgs.CreateOrg(t.Context(), to.Admin, records.Org{ID: org})
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	to.NewType(t, org, "t", records.ClassDevice)
 	to.NewDevice(t, records.Device{Org: org, Type: "t", ID: "d"})
 	all := exportSecrets(t, w, org)
-	iamtest.Check(t, to.Credentials.ImportSecrets(t.Context(), to.Admin, org, all))
+	require.OK(t, to.Credentials.ImportSecrets(t.Context(), to.Admin, org, all))
 	return to, all
 }
 
 func exportSecrets(t *testing.T, w *iamtest.World, org auth.OrgID) (all []credentials.Moved) {
 	t.Helper()
-	iamtest.Check(t, w.Credentials.ExportSecrets(t.Context(), w.Admin, org, func(m credentials.Moved) error {
+	require.OK(t, w.Credentials.ExportSecrets(t.Context(), w.Admin, org, func(m credentials.Moved) error {
 		all = append(all, m)
 		return nil
 	}))
@@ -57,7 +58,7 @@ func hashAsBefore(t *testing.T, w *iamtest.World, org auth.OrgID, token secret.S
 	t.Helper()
 	salt := []byte("0123456789abcdef")
 	mac := w.Ring.MAC("registry/token/1", []byte(movedDevice(org).String()), salt, []byte(token.Reveal()))
-	iamtest.Check(t, w.DB.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
+	require.OK(t, w.DB.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
 		_, err := tx.ExecContext(t.Context(), `UPDATE device SET token_hash = $2 WHERE org = $1`, org, slices.Concat([]byte{1}, salt, mac))
 		return err
 	}))
@@ -75,7 +76,7 @@ func TestMovedTokens(t *testing.T) {
 	hashAsBefore(t, first, org, previous)
 	overlap := credentials.Rotation{Overlap: time.Hour}
 	current, err := first.Credentials.RotateToken(ctx, first.Admin, movedDevice(org), overlap)
-	iamtest.Check(t, err)
+	require.OK(t, err)
 
 	second, moved := moveSecrets(t, first, org)
 	if len(moved) != 1 || moved[0].Previous.Key != nil {
@@ -86,7 +87,7 @@ func TestMovedTokens(t *testing.T) {
 		admits(t, third, org, tokens.NewToken(), false)
 		admits(t, third, org, previous, true)
 		admits(t, third, org, current, true)
-		iamtest.Check(t, third.Credentials.StoreUses(ctx))
+		require.OK(t, third.Credentials.StoreUses(ctx))
 	}
 	if again := exportSecrets(t, third, org)[0]; again.Previous.Key == nil || bytes.Equal(again.Token.Key, again.Previous.Key) {
 		t.Error("each token should have a key of its own by now")
@@ -94,15 +95,15 @@ func TestMovedTokens(t *testing.T) {
 	third.Clock.Move(2 * time.Hour)
 	admits(t, third, org, previous, false)
 	next, err := third.Credentials.RotateToken(ctx, third.Admin, movedDevice(org), overlap)
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	admits(t, third, org, current, true)
 	admits(t, third, org, next, true)
 
 	// Neither a new hash that waits to be stored, nor the same export again, nor a further move undoes a revocation.
 	admits(t, second, org, current, true)
-	iamtest.Check(t, second.Credentials.WithdrawToken(ctx, second.Admin, movedDevice(org), "incident"))
-	iamtest.Check(t, second.Credentials.StoreUses(ctx))
-	iamtest.Check(t, second.Credentials.ImportSecrets(ctx, second.Admin, org, moved))
+	require.OK(t, second.Credentials.WithdrawToken(ctx, second.Admin, movedDevice(org), "incident"))
+	require.OK(t, second.Credentials.StoreUses(ctx))
+	require.OK(t, second.Credentials.ImportSecrets(ctx, second.Admin, org, moved))
 	fourth, _ := moveSecrets(t, second, org)
 	for _, w := range []*iamtest.World{second, fourth} {
 		admits(t, w, org, current, false)
@@ -115,23 +116,23 @@ func TestMovedTokenWithoutSCRAM(t *testing.T) {
 	from, ctx := iamtest.NewWorld(t), t.Context()
 	org, token := from.Simple(t)
 	hashAsBefore(t, from, org, token)
-	iamtest.Check(t, from.Exec(t, `UPDATE device SET scram = NULL`))
+	require.OK(t, from.Exec(t, `UPDATE device SET scram = NULL`))
 	if exportSecrets(t, from, org)[0].Moves() {
 		t.Fatal("a hash under the server's own key has moved")
 	}
 	_, err := from.Verifier.Verify(ctx, iamtest.DeviceLogin(org, "t:d", token))
-	iamtest.Check(t, err)
-	iamtest.Check(t, from.Credentials.StoreUses(ctx))
+	require.OK(t, err)
+	require.OK(t, from.Credentials.StoreUses(ctx))
 	to, _ := moveSecrets(t, from, org)
 	_, err = to.Verifier.Verify(ctx, iamtest.DeviceLogin(org, "t:d", token))
-	iamtest.Check(t, err)
+	require.OK(t, err)
 
 	end := to.Clock.Now().Add(-time.Hour)
-	iamtest.Check(t, to.Credentials.ImportExpiry(ctx, to.Admin, org, "device:t:d", end.Add(-time.Hour), end))
-	iamtest.Check(t, to.Credentials.ImportExpiry(ctx, to.Admin, org, "device:t:d", end, end.AddDate(1, 0, 0))) // never lengthens
+	require.OK(t, to.Credentials.ImportExpiry(ctx, to.Admin, org, "device:t:d", end.Add(-time.Hour), end))
+	require.OK(t, to.Credentials.ImportExpiry(ctx, to.Admin, org, "device:t:d", end, end.AddDate(1, 0, 0))) // never lengthens
 	admits(t, to, org, token, false)
 	next, err := to.Credentials.RotateToken(ctx, to.Admin, movedDevice(org), credentials.Rotation{})
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	admits(t, to, org, next, true)
 }
 
@@ -140,16 +141,16 @@ func TestMovedPasswordOfAnotherBroker(t *testing.T) {
 	from, to, ctx := iamtest.NewWorld(t), iamtest.NewWorld(t), t.Context()
 	user := records.User{Org: from.NewOrg(t, records.ProfilePlain), Name: "ann"}
 	hash, err := bcrypt.GenerateFromPassword([]byte("from mosquitto"), bcrypt.MinCost)
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	_, err = from.Users.ImportUser(ctx, from.Admin, user, secret.New(string(hash)))
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	_, err = to.Orgs.CreateOrg(ctx, to.Admin, records.Org{ID: user.Org, Profile: records.ProfilePlain})
-	iamtest.Check(t, err)
-	iamtest.Check(t, iamtest.Third(to.Users.CreateUser(ctx, to.Admin, user)))
+	require.OK(t, err)
+	require.OK(t, iamtest.Third(to.Users.CreateUser(ctx, to.Admin, user)))
 	for _, bad := range []credentials.Moved{{Holder: "person:x"}, {Holder: "user:ann"}, {Holder: "user:ann", Token: &tokens.Portable{}}} {
 		iamtest.WantCode(t, to.Credentials.ImportSecrets(ctx, to.Admin, user.Org, []credentials.Moved{bad}), errs.Invalid)
 	}
-	iamtest.Check(t, to.Credentials.ImportSecrets(ctx, to.Admin, user.Org, exportSecrets(t, from, user.Org)))
+	require.OK(t, to.Credentials.ImportSecrets(ctx, to.Admin, user.Org, exportSecrets(t, from, user.Org)))
 	_, err = to.Verifier.Verify(ctx, iamtest.Login("ann", string(user.Org)+"/ann", secret.New("from mosquitto")))
-	iamtest.Check(t, err)
+	require.OK(t, err)
 }

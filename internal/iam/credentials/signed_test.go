@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/safehttp"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
@@ -39,18 +40,18 @@ func trust(t *testing.T, w *iamtest.World, org auth.OrgID, p *jwttest.Provider, 
 	o.Discover, o.CA = true, p.CA()
 	_, err := w.Credentials.CreateIssuer(t.Context(), w.Admin,
 		credentials.Issuer{Org: org, Name: "idp", Issuer: p.URL, Audience: jwttest.Audience, IssuerOptions: o})
-	iamtest.Check(t, err)
+	require.OK(t, err)
 }
 
 func editIssuer(t *testing.T, w *iamtest.World, edit func(*credentials.IssuerOptions)) {
 	t.Helper()
-	iamtest.Check(t, iamtest.Second(w.Credentials.UpdateIssuer(t.Context(), w.Admin, credentials.Issuer{Org: "plant1", Name: "idp"}, edit)))
+	require.OK(t, iamtest.Second(w.Credentials.UpdateIssuer(t.Context(), w.Admin, credentials.Issuer{Org: "plant1", Name: "idp"}, edit)))
 }
 
 func ruleList(t *testing.T, lines ...string) []records.Rule {
 	t.Helper()
 	rules, err := users.ParseRules(strings.Join(lines, "\n"))
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	return rules
 }
 
@@ -59,7 +60,7 @@ func refusedFor(t *testing.T, w *iamtest.World, c auth.Credentials, reason strin
 	t.Helper()
 	w.SignsIn(t, c, "")
 	all, err := w.Verifier.RefusedLately(t.Context(), w.Admin, "plant1", auth.Principal{})
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	if len(all) == 0 || !strings.Contains(all[0].Reason, reason) {
 		t.Errorf("want the reason %q first in %+v", reason, all)
 	}
@@ -69,17 +70,17 @@ func refusedFor(t *testing.T, w *iamtest.World, c auth.Credentials, reason strin
 func wantTopics(t *testing.T, w *iamtest.World, g *auth.Grant, entries ...string) {
 	t.Helper()
 	renewed, err := w.Verifier.Renew(t.Context(), g.Ref())
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	for _, entry := range entries {
 		rest, refused := strings.CutPrefix(entry, "!")
 		action, text, _ := strings.Cut(rest, " ")
 		for _, g := range []*auth.Grant{g, renewed} {
 			filter, err := topic.ParseFilter(text)
-			iamtest.Check(t, err)
+			require.OK(t, err)
 			allowed := g.AllowFilter(filter) == nil && g.ReceivesAll(filter)
 			if action == "pub" {
 				name, err := topic.ParseName(text)
-				iamtest.Check(t, err)
+				require.OK(t, err)
 				allowed = g.Allow(auth.Publish, name) == nil
 			}
 			if allowed == refused {
@@ -91,7 +92,7 @@ func wantTopics(t *testing.T, w *iamtest.World, g *auth.Grant, entries ...string
 
 func TestTokenAsPassword(t *testing.T) {
 	w, p := iamtest.Plants(t), jwttest.New(t)
-	iamtest.Check(t, w.Hostnames.GiveServerName(t.Context(), w.Admin, "plant2", "mqtt.two.example"))
+	require.OK(t, w.Hostnames.GiveServerName(t.Context(), w.Admin, "plant2", "mqtt.two.example"))
 	for _, org := range []auth.OrgID{"plant1", "plant2"} {
 		w.NamedUser(t, org, "ann", "password-1")
 	}
@@ -133,7 +134,7 @@ func TestTokenAsPassword(t *testing.T) {
 	}
 
 	g = w.SignsIn(t, iamtest.NameLogin("", ann), "user:plant1:ann")
-	iamtest.Check(t, w.Users.DeleteUser(t.Context(), w.Admin, "plant1", "ann"))
+	require.OK(t, w.Users.DeleteUser(t.Context(), w.Admin, "plant1", "ann"))
 	iamtest.WantCode(t, iamtest.Second(w.Verifier.Renew(t.Context(), g.Ref())), errs.NotFound)
 	refusedFor(t, w, iamtest.NameLogin("", ann), "no client has this name")
 }
@@ -207,7 +208,7 @@ func TestUnregisteredClients(t *testing.T) {
 	}
 
 	lock := records.Lock{Org: "plant1", Kind: records.LockPrincipal, Target: "external:idp:ann", Reason: "lost"}
-	iamtest.Check(t, iamtest.Second(w.Locks.CreateLock(ctx, w.Admin, lock)))
+	require.OK(t, iamtest.Second(w.Locks.CreateLock(ctx, w.Admin, lock)))
 	iamtest.WantCode(t, iamtest.Second(w.Verifier.Renew(ctx, g.Ref())), errs.Denied)
 	w.SignsIn(t, iamtest.NameLogin("ann", "password-1"), "user:plant1:ann")
 
@@ -221,7 +222,7 @@ func TestUnregisteredClients(t *testing.T) {
 func TestClaimsOnlyNarrow(t *testing.T) {
 	w, p := iamtest.Plants(t), jwttest.New(t)
 	w.NamedUser(t, "plant1", "ann", "password-1")
-	iamtest.Check(t, w.Users.SetUserRules(t.Context(), w.Admin, "plant1", "ann",
+	require.OK(t, w.Users.SetUserRules(t.Context(), w.Admin, "plant1", "ann",
 		ruleList(t, "allow write #", "deny write site/own-secret", "allow read site/#")))
 	const namespace = "https://example.com/claims/mqtt"
 	trust(t, w, "plant1", p, credentials.IssuerOptions{
@@ -258,7 +259,7 @@ func TestTokenBesideCertificate(t *testing.T) {
 		t.Errorf("reports would have %q", proofs)
 	}
 	_, renewed, err := w.Verifier.Answer(t.Context(), g.Ref(), iamtest.NewCSR(t))
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	if got, want := renewed.Ref().Expires, g.Ref().Expires; !got.Equal(want) {
 		t.Errorf("the connection lasts until %v, and its token until %v", got, want)
 	}

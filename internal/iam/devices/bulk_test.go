@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/networks"
@@ -20,8 +21,8 @@ func BenchmarkImport(b *testing.B) {
 			wanted[i] = devices.NewDevice{Device: records.Device{Type: "t", ID: fmt.Sprintf("m-%07d", first+i)}, NoSCRAM: true}
 		}
 		made, err := f.Devices.ImportDevices(b.Context(), root, org, wanted, devices.ImportOptions{})
-		f.must(err)
-		f.must(made[0].Err)
+		require.OK(f.t, err)
+		require.OK(f.t, made[0].Err)
 	}
 }
 
@@ -34,7 +35,7 @@ func TestImportSetsSomeMetadata(t *testing.T) {
 	f.report("a", region("north"))
 	d := records.Device{Type: "t", ID: "a", Details: records.Details{Metadata: `{"tier":"gold"}`}}
 	_, err := f.Devices.ImportDevices(t.Context(), root, org, []devices.NewDevice{{Device: d}}, devices.ImportOptions{Update: true, UpdateMetadata: true})
-	f.must(err)
+	require.OK(t, err)
 	f.expect("gold", "a")
 	f.expect("north")
 }
@@ -44,10 +45,10 @@ func TestImportNoticesADeletedDevice(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	f.create("north", "b")
-	f.must(f.Devices.DeleteDevice(t.Context(), root, org, "t", "b"))
+	require.OK(t, f.Devices.DeleteDevice(t.Context(), root, org, "t", "b"))
 	f.create("north", "a", "b", "c")
 	lineages, err := f.Devices.Lineages(t.Context(), org)
-	f.must(err)
+	require.OK(t, err)
 	if lineages.Of("t:b").Last().Reused == 0 {
 		t.Error("the new device would get the history of the deleted one")
 	}
@@ -62,13 +63,13 @@ func TestComplianceCoversEveryRangeOfDevices(t *testing.T) {
 	}
 	f.create("north", ids...)
 	_, err := f.Networks.SetPolicies(t.Context(), root, org, networks.Policies{Default: networks.PolicyCertificate})
-	f.must(err)
+	require.OK(t, err)
 	counts, err := f.Networks.Compliance(t.Context(), root, org, networks.Policies{})
-	f.must(err)
+	require.OK(t, err)
 	first, next, err := f.Networks.NonCompliant(t.Context(), root, org, iam.Page{Limit: 500})
-	f.must(err)
+	require.OK(t, err)
 	rest, end, err := f.Networks.NonCompliant(t.Context(), root, org, iam.Page{Limit: 500, After: next})
-	f.must(err)
+	require.OK(t, err)
 	if counts[0].Without != 510 || len(first) != 500 || len(rest) != 10 || end != "" {
 		t.Errorf("counted %+v, and listed %d and %d devices", counts, len(first), len(rest))
 	}

@@ -3,6 +3,7 @@ package devices_test
 import (
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -16,22 +17,22 @@ var hub = auth.Principal{Org: org, Kind: auth.Gateway, ID: "hub:h"}
 func (f fleet) newCustomer() iam.Actor {
 	ctx := f.t.Context()
 	_, err := f.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: org, ID: "hub", Class: records.ClassGateway})
-	f.must(err)
+	require.OK(f.t, err)
 	_, _, err = f.Devices.CreateDevice(ctx, root, records.Device{Org: org, Type: "hub", ID: "h", Details: records.Details{Metadata: `{"region":"north"}`}})
-	f.must(err)
+	require.OK(f.t, err)
 	f.create("north", "a")
-	f.must(f.Devices.SetDeviceGateway(ctx, root, org, "t", "a", hub.ID))
+	require.OK(f.t, f.Devices.SetDeviceGateway(ctx, root, org, "t", "a", hub.ID))
 	_, err = f.Devices.CreateGroup(ctx, root, records.Group{Org: org, ID: "north", Where: `metadata.region = "north"`})
-	f.must(err)
+	require.OK(f.t, err)
 	key, _, err := f.Applications.CreateApplication(ctx, root, records.Application{Org: org, Role: "owner", Limited: true, Groups: []string{"north"}})
-	f.must(err)
+	require.OK(f.t, err)
 	return iam.Actor{Principal: key.Principal()}
 }
 
 func (f fleet) hubActsFor(id string, want bool) {
 	f.t.Helper()
 	gateway, err := f.Verifier.AttachedTo(f.t.Context(), auth.Principal{Org: org, Kind: auth.Device, ID: "t:" + id})
-	f.must(err)
+	require.OK(f.t, err)
 	if (gateway == hub) != want {
 		f.t.Errorf("the hub acts for %s: %v, want %v", id, !want, want)
 	}
@@ -42,13 +43,13 @@ func TestLimitedTokenKeepsItsLimit(t *testing.T) {
 	north := f.newCustomer()
 	f.create("south", "b")
 	_, err := f.Enrolment.CreateEnrolment(ctx, north, org, "hub", "h", 0)
-	f.must(err)
+	require.OK(t, err)
 	_, err = f.Credentials.RotateToken(ctx, north, hub, credentials.Rotation{})
-	f.must(err)
+	require.OK(t, err)
 	f.refuses(f.Devices.SetDeviceGateway(ctx, root, org, "t", "b", hub.ID), "limited to other groups")
 
 	// It would arrive without its limit on another server.
-	f.must(f.Credentials.ExportSecrets(ctx, root, org, func(m credentials.Moved) error {
+	require.OK(t, f.Credentials.ExportSecrets(ctx, root, org, func(m credentials.Moved) error {
 		if m.Holder == "gateway:hub:h" && m.Moves() {
 			t.Error("the token is exported")
 		}
@@ -56,26 +57,26 @@ func TestLimitedTokenKeepsItsLimit(t *testing.T) {
 	}))
 
 	// Containment ends the limit with the token, and undoing that brings both back.
-	f.must(f.Credentials.WithdrawToken(ctx, root, hub, "incident"))
-	f.must(f.Devices.SetDeviceGateway(ctx, root, org, "t", "b", hub.ID))
+	require.OK(t, f.Credentials.WithdrawToken(ctx, root, hub, "incident"))
+	require.OK(t, f.Devices.SetDeviceGateway(ctx, root, org, "t", "b", hub.ID))
 	f.hubActsFor("b", true)
-	f.must(f.Credentials.RestoreToken(ctx, root, hub, "incident"))
+	require.OK(t, f.Credentials.RestoreToken(ctx, root, hub, "incident"))
 	f.hubActsFor("b", false)
 	f.hubActsFor("a", true)
 
 	f.refuses(f.Devices.DeleteDevice(ctx, north, org, "hub", "h"), "outside your groups")
-	f.must(f.Devices.DeleteGroup(ctx, root, org, "north"))
+	require.OK(t, f.Devices.DeleteGroup(ctx, root, org, "north"))
 	f.hubActsFor("a", false)
 	_, err = f.Devices.BeginErasure(ctx, root, org, "hub", "h")
-	f.must(err)
+	require.OK(t, err)
 }
 
 func TestExpiredEnrolmentCutsNothingOff(t *testing.T) {
 	f, ctx := newFleet(t), iam.ForOrg(t.Context(), org)
 	_, err := f.Enrolment.CreateEnrolment(ctx, f.newCustomer(), org, "hub", "h", 0)
-	f.must(err)
-	f.must(f.db.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, `UPDATE enrolment SET expires_at = 1`) }))
-	f.must(f.describe(root, "a", region("south")))
+	require.OK(t, err)
+	require.OK(t, f.db.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, `UPDATE enrolment SET expires_at = 1`) }))
+	require.OK(t, f.describe(root, "a", region("south")))
 	f.hubActsFor("a", true)
 }
 
@@ -84,11 +85,11 @@ func TestLimitedCredentialsAreBounded(t *testing.T) {
 	north := f.newCustomer()
 	for range 100 {
 		_, err := f.Enrolment.CreateEnrolment(t.Context(), north, org, "hub", "h", 0)
-		f.must(err)
+		require.OK(t, err)
 	}
 	_, err := f.Enrolment.CreateEnrolment(t.Context(), north, org, "hub", "h", 0)
 	f.refuses(err, "has 100 credentials")
-	f.must(f.Devices.DeleteDevice(t.Context(), north, org, "hub", "h"))
+	require.OK(t, f.Devices.DeleteDevice(t.Context(), north, org, "hub", "h"))
 }
 
 // The conditions of records.Side, for all kinds of accounts, on each store.
@@ -97,10 +98,10 @@ func TestRoleHoldersOfOneSide(t *testing.T) {
 	north := f.newCustomer()
 	for id, groups := range map[string][]string{"own": {"north"}, "none": nil} {
 		_, err := f.Members.PutTeam(ctx, root, records.Team{Org: org, ID: id, Role: "owner", Limited: true, Groups: groups})
-		f.must(err)
+		require.OK(t, err)
 	}
 	holders, err := f.Members.RoleHolders(ctx, north, org, "owner")
-	f.must(err)
+	require.OK(t, err)
 	if len(holders) != 2 {
 		t.Errorf("got %v, want the key and its own team", holders)
 	}

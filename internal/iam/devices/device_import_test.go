@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
@@ -30,9 +31,9 @@ func wantToken(t *testing.T, w *iamtest.World, org auth.OrgID, id string, token 
 	t.Helper()
 	login := iamtest.DeviceLogin(org, "t:"+id, token)
 	_, err := w.Verifier.Verify(t.Context(), login)
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	login.Password, login.HasPassword = secret.String{}, false
-	iamtest.Check(t, w.SCRAM(t, login, login.Username, token.Reveal()))
+	require.OK(t, w.SCRAM(t, login, login.Username, token.Reveal()))
 }
 
 // Keys are derived in parallel, and written in several transactions.
@@ -46,7 +47,7 @@ func TestImportGivesEachDeviceItsOwnTokenAndRecord(t *testing.T) {
 	all[150].ID = all[5].ID
 	recordsBefore := w.Count(t, "audit_event")
 	outcomes, err := w.Devices.ImportDevices(t.Context(), w.Admin, org, all, devices.ImportOptions{})
-	iamtest.Check(t, err)
+	require.OK(t, err)
 
 	iamtest.WantCode(t, outcomes[7].Err, errs.Invalid)
 	iamtest.WantCode(t, outcomes[8].Err, errs.NotFound)
@@ -73,19 +74,19 @@ func TestImportWithoutSCRAM(t *testing.T) {
 		all[i].NoSCRAM = true
 	}
 	outcomes, err := w.Devices.ImportDevices(t.Context(), w.Admin, org, all, devices.ImportOptions{})
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	iamtest.WantCode(t, outcomes[2].Err, errs.Invalid)
 	for i, token := range []secret.String{outcomes[0].Token, all[1].Token} {
 		login := iamtest.DeviceLogin(org, "t:"+all[i].ID, token)
 		_, err := w.Verifier.Verify(t.Context(), login)
-		iamtest.Check(t, err)
+		require.OK(t, err)
 		login.Password, login.HasPassword = secret.String{}, false
 		iamtest.WantCode(t, w.SCRAM(t, login, login.Username, token.Reveal()), errs.Unauthenticated)
 	}
 	if !strings.Contains(w.Log.String(), refusals.ErrNoSCRAM.Error()) {
 		t.Error("the log does not say why SCRAM was refused")
 	}
-	iamtest.Check(t, sealed.Unseal(t.Context(), w.DB.DB))
+	require.OK(t, sealed.Unseal(t.Context(), w.DB.DB))
 	if n := w.Count(t, `audit_event WHERE record LIKE '%"scram":false%'`); n != 2 {
 		t.Errorf("%d audit records say that a token has no SCRAM keys, want 2", n)
 	}
@@ -108,12 +109,12 @@ func TestImportKeepsTheTokensOfExistingDevices(t *testing.T) {
 		{devices.ImportOptions{Update: true}, "new", 3},
 	} {
 		outcomes, err := w.Devices.ImportDevices(t.Context(), w.Admin, org, all, c.options)
-		iamtest.Check(t, err)
+		require.OK(t, err)
 		if got := outcomes[0]; !got.Existed || got.Updated != c.options.Update || got.Token.Reveal() != "" {
 			t.Errorf("%+v: %+v", c.options, got)
 		}
 		d, err := w.Devices.Device(t.Context(), w.Admin, org, "t", "d-0")
-		iamtest.Check(t, err)
+		require.OK(t, err)
 		if n := w.Count(t, "device"); d.Info.Model != c.model || d.Info.SerialNumber != "4711" || n != c.devices {
 			t.Errorf("%+v: %d devices, the first with %+v", c.options, n, d.Info)
 		}
@@ -127,7 +128,7 @@ func TestImportStopsAtAFailedCommit(t *testing.T) {
 	recordsBefore := w.Count(t, "audit_event")
 	w.DB.FailCommits(errors.New("the disk is full"))
 	outcomes, err := w.Devices.ImportDevices(t.Context(), w.Admin, org, numberedDevices(210), devices.ImportOptions{})
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	for i, o := range outcomes {
 		iamtest.WantCode(t, o.Err, errs.Unavailable)
 		if tried := i < 100; o.Unconfirmed != tried {

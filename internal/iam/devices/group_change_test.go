@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -22,11 +23,11 @@ func TestAccessFollowsANewCondition(t *testing.T) {
 	f.create("south", "b")
 	f.group("g", inNorth)
 	holder, err := f.limitedTo("g")
-	f.must(err)
+	require.OK(t, err)
 	const inSouth = `metadata.region = "south"`
 
 	p, err := f.Devices.PreviewGroup(t.Context(), root, org, "g", inSouth)
-	f.must(err)
+	require.OK(t, err)
 	if p.Joining.String() != "1 device (t:b)" || p.Leaving.String() != "1 device (t:a)" || len(p.Users) != 1 {
 		t.Errorf("preview: %q", p.Sentences())
 	}
@@ -45,7 +46,7 @@ func TestAccessFollowsANewCondition(t *testing.T) {
 		t.Error("a preview or a refusal has ended the access")
 	}
 
-	f.must(f.setCondition("g", inSouth))
+	require.OK(t, f.setCondition("g", inSouth))
 	f.expect("g", "b")
 	if f.receives(holder, "a") || !f.receives(holder, "b") {
 		t.Error("the account has not followed the group")
@@ -63,10 +64,10 @@ func TestGroupGrantsAccessOnceItsConditionAllows(t *testing.T) {
 		f.group(id, where)
 		_, err := f.limitedTo(id)
 		f.refuses(err, "grant access")
-		f.must(f.setCondition(id, `metadata.customer = "without devices yet"`))
+		require.OK(t, f.setCondition(id, `metadata.customer = "without devices yet"`))
 		f.expect(id)
 		_, err = f.limitedTo(id)
-		f.must(err)
+		require.OK(t, err)
 	}
 }
 
@@ -76,7 +77,7 @@ func (f fleet) makeLarge() {
 	insert := `INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at)
 		WITH RECURSIVE c(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM c WHERE i < 10000)
 		SELECT $1, 't', 'n' || i, 'u' || i, 'Device', ` + dbtest.Blob("00") + `, 1, 1 FROM c`
-	f.must(f.db.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, insert, org) }))
+	require.OK(f.t, f.db.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, insert, org) }))
 	dbtest.Analyze(f.t, f.db)
 }
 
@@ -90,9 +91,9 @@ func TestDevicesThatJoinDuringAChangeLeaveWithIt(t *testing.T) {
 	for i := 0; len(changed) == 0 && i < 1000; i++ {
 		f.create("north", fmt.Sprint("z", i))
 	}
-	f.must(<-changed)
+	require.OK(t, <-changed)
 	g, err := f.Devices.Group(t.Context(), root, org, "g")
-	f.must(err)
+	require.OK(t, err)
 	if g.Members != 0 {
 		t.Errorf("%d devices have stayed", g.Members)
 	}
@@ -106,10 +107,10 @@ func TestLargeGroupLosesDevicesAtOnce(t *testing.T) {
 	f.create("north", "z")
 	f.group("g", inNorth)
 	holder, err := f.limitedTo("g")
-	f.must(err)
+	require.OK(t, err)
 	f.makeLarge()
 
-	f.must(f.setCondition("g", `id != "z"`))
+	require.OK(t, f.setCondition("g", `id != "z"`))
 	if f.receives(holder, "z") {
 		t.Error("the access has outlasted the change")
 	}
@@ -124,10 +125,10 @@ func TestLargeGroupLosesDevicesAtOnce(t *testing.T) {
 	f.group("unused", `id != "z"`)
 	f.runWhile("unused", records.GroupFilling)
 	dbtest.Analyze(t, f.db)
-	f.must(f.setCondition("unused", inNorth))
+	require.OK(t, f.setCondition("unused", inNorth))
 	_, err = f.limitedTo("unused")
 	f.refuses(err, "while former members are leaving")
 	f.runWhile("unused", records.GroupFilling)
 	_, err = f.limitedTo("unused")
-	f.must(err)
+	require.OK(t, err)
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
@@ -45,17 +46,10 @@ func newFleet(t testing.TB) fleet {
 	base := registrytest.New(t)
 	f := fleet{base.Registry, t, base.DB}
 	_, err := f.Orgs.CreateOrg(t.Context(), root, records.Org{ID: org})
-	f.must(err)
+	require.OK(t, err)
 	_, err = f.Devices.CreateDeviceType(t.Context(), root, records.DeviceType{Org: org, ID: "t", Class: records.ClassDevice})
-	f.must(err)
+	require.OK(t, err)
 	return f
-}
-
-func (f fleet) must(err error) {
-	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
 }
 
 func (f fleet) refuses(err error, why string) {
@@ -78,8 +72,8 @@ func (f fleet) create(in string, ids ...string) {
 		wanted = append(wanted, devices.NewDevice{Device: d, NoSCRAM: true})
 	}
 	made, err := f.Devices.CreateDevices(f.t.Context(), root, org, wanted)
-	f.must(err)
-	f.must(made[0].Err)
+	require.OK(f.t, err)
+	require.OK(f.t, made[0].Err)
 }
 
 func (f fleet) describe(by iam.Actor, id string, c records.DetailsChange) error {
@@ -90,13 +84,13 @@ func (f fleet) describe(by iam.Actor, id string, c records.DetailsChange) error 
 func (f fleet) report(id string, c records.DetailsChange) {
 	f.t.Helper()
 	ctx := iam.ForOrg(f.t.Context(), org)
-	f.must(f.db.Update(ctx, func(tx *store.Tx) error { return f.Devices.Describe(ctx, tx, org, "t", id, c) }))
+	require.OK(f.t, f.db.Update(ctx, func(tx *store.Tx) error { return f.Devices.Describe(ctx, tx, org, "t", id, c) }))
 }
 
 func (f fleet) group(id, where string) records.Group {
 	f.t.Helper()
 	g, err := f.Devices.CreateGroup(f.t.Context(), root, records.Group{Org: org, ID: id, Where: where})
-	f.must(err)
+	require.OK(f.t, err)
 	return g
 }
 
@@ -115,14 +109,14 @@ func (f fleet) expect(group string, ids ...string) {
 		want = append(want, "t:"+id)
 	}
 	rows, err := f.Devices.GroupDevices(ctx, root, org, group)
-	f.must(err)
+	require.OK(f.t, err)
 	cached, err := f.Devices.Matcher(ctx, devices.WholeOrg(org), selector.Selector{Group: group})
-	f.must(err)
+	require.OK(f.t, err)
 	const q = `SELECT name FROM rights_fact WHERE kind = 'group' AND parent = $1 AND ended_at = 0 ORDER BY name`
 	facts, err := store.Column[string](ctx, f.db, q, group)
-	f.must(err)
+	require.OK(f.t, err)
 	g, err := f.Devices.Group(ctx, root, org, group)
-	f.must(err)
+	require.OK(f.t, err)
 	for where, got := range map[string][]string{"table": records.JoinNames(rows), "cache": slices.Collect(cached.Within[0].All()), "ledger": facts} {
 		if !slices.Equal(got, want) || int(g.Members) != len(want) {
 			f.t.Fatalf("%s counts %d, and its %s has %.200s; want %.200s", group, g.Members, where, fmt.Sprint(got), fmt.Sprint(want))
@@ -133,9 +127,9 @@ func (f fleet) expect(group string, ids ...string) {
 func (f fleet) receives(a iam.Actor, id string) bool {
 	f.t.Helper()
 	grant, err := f.Messaging.TopicGrant(f.t.Context(), a, org)
-	f.must(err)
+	require.OK(f.t, err)
 	event, err := topic.ParseName("iot-2/type/t/id/" + id + "/evt/e/fmt/json")
-	f.must(err)
+	require.OK(f.t, err)
 	if grant.Receives(event) != auth.NewGrant(grant.Spec().Expanded()).Receives(event) {
 		f.t.Errorf("a broker of an earlier release would decide otherwise about %s", id)
 	}
@@ -151,12 +145,12 @@ func TestGroupFollowsItsDevices(t *testing.T) {
 	f.group("enabled", `disabled = false`)
 	f.expect("north", "a")
 	key, err := f.limitedTo("north")
-	f.must(err)
+	require.OK(t, err)
 
 	f.create("north", "c", "d")
-	f.must(f.describe(root, "a", region("south")))
-	f.must(f.describe(root, "b", region("north")))
-	f.must(f.Devices.DeleteDevice(ctx, root, org, "t", "d"))
+	require.OK(t, f.describe(root, "a", region("south")))
+	require.OK(t, f.describe(root, "b", region("north")))
+	require.OK(t, f.Devices.DeleteDevice(ctx, root, org, "t", "d"))
 	f.expect("north", "b", "c")
 	if f.receives(key, "a") || !f.receives(key, "b") || f.receives(key, "d") {
 		t.Error("the key's grant does not follow its group")
@@ -165,7 +159,7 @@ func TestGroupFollowsItsDevices(t *testing.T) {
 
 	f.group("south", `metadata.region = "south"`)
 	f.refuses(f.describe(key, "b", region("south")), "not yours")
-	f.must(f.Devices.SetDeviceDisabled(ctx, key, org, "t", "b", true)) // nothing depends on the group enabled
+	require.OK(t, f.Devices.SetDeviceDisabled(ctx, key, org, "t", "b", true)) // nothing depends on the group enabled
 	f.expect("south", "a")
 	f.expect("enabled", "a", "c")
 }
@@ -180,11 +174,11 @@ func TestDeviceCannotMoveItself(t *testing.T) {
 	f.report("late", region("east"))
 	f.report("late", region("north"))
 	f.report("member", region("south"))
-	f.must(f.describe(root, "late", records.DetailsChange{Info: []byte(`{"model":"X"}`)}))
+	require.OK(t, f.describe(root, "late", records.DetailsChange{Info: []byte(`{"model":"X"}`)}))
 	f.expect("north", "member")
-	f.must(f.describe(root, "late", region("north")))
+	require.OK(t, f.describe(root, "late", region("north")))
 	f.expect("north", "member")
-	f.must(f.describe(root, "late", records.DetailsChange{AdoptMetadata: true}))
+	require.OK(t, f.describe(root, "late", records.DetailsChange{AdoptMetadata: true}))
 	f.expect("north", "late", "member")
 
 	f.group("new", `firmware = "2"`)
@@ -224,8 +218,8 @@ func TestLargeGroupIsWrittenInBatches(t *testing.T) {
 	_, err := f.Devices.Matcher(ctx, devices.WholeOrg(org), selector.Selector{Group: "north"})
 	f.refuses(err, "still being filled")
 	f.create("north", "a", "z") // before and after the cursor
-	f.must(f.describe(root, "m0000", region("south")))
-	f.must(f.describe(root, "m1009", region("south")))
+	require.OK(t, f.describe(root, "m0000", region("south")))
+	require.OK(t, f.describe(root, "m1009", region("south")))
 	f.runWhile("north", records.GroupFilling)
 	f.expect("north", slices.Concat([]string{"a"}, ids[1:1009], []string{"z"})...)
 	page, next, err := f.Devices.GroupMembers(ctx, root, org, "north", iam.Page{Limit: 1, After: "t:m1007"})
@@ -234,8 +228,8 @@ func TestLargeGroupIsWrittenInBatches(t *testing.T) {
 	}
 
 	key, err := f.limitedTo("north")
-	f.must(err)
-	f.must(f.Devices.DeleteGroup(ctx, root, org, "north"))
+	require.OK(t, err)
+	require.OK(t, f.Devices.DeleteGroup(ctx, root, org, "north"))
 	if f.receives(key, "z") {
 		t.Error("a deleted group grants access until it is empty")
 	}
@@ -250,14 +244,14 @@ func TestGroupsAreLimitedByASetting(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	_, err := f.Limits.SetOrgLimits(t.Context(), root, org, map[string]any{"org.groups": 1})
-	f.must(err)
+	require.OK(t, err)
 	f.group("north", inNorth)
 	_, err = f.Devices.CreateGroup(t.Context(), root, records.Group{Org: org, ID: "south"})
 	if errs.CodeOf(err) != errs.Exhausted || !strings.Contains(err.Error(), "org.groups") {
 		t.Fatalf("a group beyond the limit: %v", err)
 	}
 	_, err = f.Limits.SetOrgLimits(t.Context(), root, org, map[string]any{"org.groups": 2})
-	f.must(err)
+	require.OK(t, err)
 	f.group("south", "")
 	used, err := f.Devices.GroupsUsed(t.Context(), org)
 	if err != nil || used != 2 {

@@ -3,6 +3,7 @@ package devices_test
 import (
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/enrolment"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
@@ -14,9 +15,9 @@ func TestEveryWayToReuseAnIDSetsTheDeletedDeviceAside(t *testing.T) {
 	t.Parallel()
 	s := iamtest.NewScene(t)
 	ctx, org := t.Context(), string(s.IoT)
-	iamtest.Check(t, s.Devices.SetDeviceRegisters(ctx, s.Admin, s.IoT, "g", "g", true))
+	require.OK(t, s.Devices.SetDeviceRegisters(ctx, s.Admin, s.IoT, "g", "g", true))
 	gateway, err := s.Verifier.Verify(ctx, s.Good()["gateway"].C)
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	_, token := s.NewBatch(t, enrolment.Batch{Org: s.IoT, Types: []string{"t"}, Names: "*", Most: 3})
 	eventOf := func(id string) string { return "iot-2/type/t/id/" + id + "/evt/e/fmt/json" }
 	s.Core().Refusals.Note(refusal.Refusal{Org: org, Principal: "device:" + org + ":t:another", Action: "connect"})
@@ -32,14 +33,14 @@ func TestEveryWayToReuseAnIDSetsTheDeletedDeviceAside(t *testing.T) {
 		},
 	} {
 		d := records.Device{Org: s.IoT, Type: "t", ID: id}
-		iamtest.Check(t, reuse(d))
+		require.OK(t, reuse(d))
 		s.Core().Refusals.Note(refusal.Refusal{Org: org, Principal: "device:" + org + ":t:" + id, Action: "connect"})
 		s.Core().Refusals.Note(refusal.Refusal{Org: org, Principal: gateway.Principal().String(), Action: "publish", Topic: eventOf(id)})
-		iamtest.Check(t, s.Devices.DeleteDevice(ctx, s.Admin, s.IoT, "t", id))
+		require.OK(t, s.Devices.DeleteDevice(ctx, s.Admin, s.IoT, "t", id))
 		_, token = s.NewBatch(t, enrolment.Batch{Org: s.IoT, Types: []string{"t"}, Names: "*", Most: 3})
-		iamtest.Check(t, reuse(d))
+		require.OK(t, reuse(d))
 		lineages, err := s.Devices.Lineages(ctx, s.IoT)
-		iamtest.Check(t, err)
+		require.OK(t, err)
 		if l := lineages.Of("t:" + id); len(l) != 1 || l[0].Reused == 0 || l[0].Pending == 0 {
 			t.Errorf("%s: the tombstones are %+v", id, l)
 		}

@@ -4,16 +4,15 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
-// Check ends the test if err is not nil.
+// Check is require.OK for the files in arch's old-files.txt. Other files must not call it.
 func Check(t testing.TB, err error) {
 	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 }
 
 // WantCode ends the test unless err has the code and a message for the user.
@@ -34,7 +33,7 @@ func Third[A, B any](_ A, _ B, err error) error { return err }
 func Allows(t *testing.T, g *auth.Grant, a auth.Action, name string) bool {
 	t.Helper()
 	n, err := topic.ParseName(name)
-	Check(t, err)
+	require.OK(t, err)
 	return g.Allow(a, n) == nil
 }
 
@@ -42,7 +41,7 @@ func Allows(t *testing.T, g *auth.Grant, a auth.Action, name string) bool {
 func NameOf(t testing.TB, s string) topic.Name {
 	t.Helper()
 	n, err := topic.ParseName(s)
-	Check(t, err)
+	require.OK(t, err)
 	return n
 }
 

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/crypto/ocsp"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -42,7 +43,7 @@ func NewFactory(t testing.TB, w *World) *Factory {
 	t.Helper()
 	f := &Factory{T: t, W: w, Serial: 1, Unknown: new(big.Int)}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	Check(t, err)
+	require.OK(t, err)
 	f.Key = key
 	f.Cert = f.Sign(&x509.Certificate{
 		Subject: pkix.Name{Organization: []string{"Factory"}, CommonName: tokens.Random(tokens.Letters, 8)},
@@ -69,12 +70,12 @@ func (f *Factory) Sign(c *x509.Certificate) *x509.Certificate {
 	} else {
 		var err error
 		key, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-		Check(f.T, err)
+		require.OK(f.T, err)
 	}
 	der, err := x509.CreateCertificate(rand.Reader, c, by, key.Public(), f.Key)
-	Check(f.T, err)
+	require.OK(f.T, err)
 	out, err := x509.ParseCertificate(der)
-	Check(f.T, err)
+	require.OK(f.T, err)
 	return out
 }
 
@@ -107,9 +108,9 @@ func (f *Factory) AddTo(org auth.OrgID, x authorities.ClientAuthority) authoriti
 	f.T.Helper()
 	x.Org, x.Certificate, x.Active = org, f.Cert, true
 	x, err := f.W.Authorities.CreateAuthority(f.T.Context(), f.W.Admin, x)
-	Check(f.T, err)
+	require.OK(f.T, err)
 	x, err = f.W.Authorities.ProveAuthority(f.T.Context(), f.W.Admin, org, x.ID, f.Sign(&x509.Certificate{Subject: pkix.Name{CommonName: x.Code}}))
-	Check(f.T, err)
+	require.OK(f.T, err)
 	return x
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -33,7 +34,7 @@ func ApplicationLogin(p records.Application, token secret.String) auth.Credentia
 func NewCSR(t testing.TB) []byte {
 	t.Helper()
 	der, err := MakeCSR()
-	Check(t, err)
+	require.OK(t, err)
 	return der
 }
 
@@ -58,12 +59,12 @@ func With(c auth.Credentials, f func(*auth.Credentials)) auth.Credentials { f(&c
 func (w *World) SCRAM(t *testing.T, c auth.Credentials, name, password string) error {
 	t.Helper()
 	x, err := w.Verifier.Begin(t.Context(), c, auth.MethodSCRAM)
-	Check(t, err)
+	require.OK(t, err)
 	client := authtest.NewSCRAM(name, password)
 	challenge, _, err := x.Step(t.Context(), client.Hello())
-	Check(t, err)
+	require.OK(t, err)
 	final, err := client.Prove(challenge)
-	Check(t, err)
+	require.OK(t, err)
 	_, _, err = x.Step(t.Context(), final)
 	return err
 }
@@ -116,7 +117,7 @@ func (w *World) Bear(ctx context.Context, c auth.Credentials, header, token stri
 func (w *World) SignIn(t testing.TB, code secret.String) (secret.String, iam.Actor) {
 	t.Helper()
 	token, a, err := w.People.SignIn(t.Context(), code, "192.0.2.7:1", "browser")
-	Check(t, err)
+	require.OK(t, err)
 	return token, a
 }
 

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -37,7 +38,7 @@ func NewScene(t testing.TB) *Scene {
 	s.Plain = s.NewOrg(t, records.ProfilePlain)
 	var err error
 	_, s.User, err = s.Users.CreateUser(ctx, s.Admin, records.User{Org: s.Plain, Name: "ann"})
-	Check(t, err)
+	require.OK(t, err)
 	s.Application, s.ApplicationToken = s.NewApplication(t, s.IoT)
 	b := s.Bootstrapped(t)
 	s.Person = b.Administrator.ID
@@ -45,7 +46,7 @@ func NewScene(t testing.TB) *Scene {
 	s.Session, _ = s.SignIn(t, b.CLICode)
 	s.Certificate, s.TwinDevCrt = s.Enrolled(t, s.IoT), s.Enrolled(t, s.Twin)
 	chain, err := s.Enrolment.Enrol(ctx, s.NewEnrolment(t, s.IoT, "g", "g"), records.DeviceName{}, NewCSR(t), "")
-	Check(t, err)
+	require.OK(t, err)
 	s.GatewayCert = chain[0]
 	return s
 }
@@ -101,12 +102,12 @@ func NewHeld(t *testing.T) *Held {
 	h.Org, _ = h.Simple(t)
 	h.NewDevice(t, records.Device{Org: h.Org, Type: "t", ID: "other"})
 	_, err := h.Devices.CreateGroup(ctx, h.Admin, records.Group{Org: h.Org, ID: "hall"})
-	Check(t, err)
-	Check(t, h.Devices.ChangeGroupDevices(ctx, h.Admin, h.Org, "hall", []records.DeviceName{{Type: "t", ID: "d"}}, nil))
+	require.OK(t, err)
+	require.OK(t, h.Devices.ChangeGroupDevices(ctx, h.Admin, h.Org, "hall", []records.DeviceName{{Type: "t", ID: "d"}}, nil))
 	h.NewPerson(t, "ann")
 	h.Member = h.Join(t, h.Org, "ann", "PD_DEVELOPER_USER")
 	h.Key, h.Token, err = h.Applications.CreateApplication(ctx, h.Member, records.Application{Org: h.Org})
-	Check(t, err)
+	require.OK(t, err)
 	return h
 }
 
@@ -133,8 +134,8 @@ func Plants(t *testing.T) *World {
 	w.Bootstrapped(t)
 	for _, id := range []auth.OrgID{"plant1", "plant2"} {
 		_, err := w.Orgs.CreateOrg(t.Context(), w.Admin, records.Org{ID: id, Profile: records.ProfilePlain})
-		Check(t, err)
+		require.OK(t, err)
 	}
-	Check(t, w.Hostnames.SetDefaultOrg(t.Context(), w.Admin, "plant1"))
+	require.OK(t, w.Hostnames.SetDefaultOrg(t.Context(), w.Admin, "plant1"))
 	return w
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/applications"
@@ -50,14 +51,14 @@ func NewWorld(t testing.TB) *World {
 	var err error
 	w := &World{Dir: dir, DB: &Breakable{DB: file}, File: file, Log: &LockedBuffer{}, Clock: &Clock{},
 		Admin: iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true, Address: "192.0.2.1:5"}}
-	Check(t, file.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+	require.OK(t, file.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		_, err := tx.ExecContext(ctx, `INSERT INTO person (id, name, admin, created_at) VALUES ('tester', 'Tester', FALSE, 1) ON CONFLICT (id) DO NOTHING`)
 		return err
 	}))
 	w.Ring, err = keyring.Open(ctx, dir, file)
-	Check(t, err)
+	require.OK(t, err)
 	w.CA, err = ca.Open(ctx, file, w.Ring)
-	Check(t, err)
+	require.OK(t, err)
 	w.ListMissing = func(authorities.MissingList) {}
 	w.Registry = registry.New(registry.Config{
 		DB: w.DB, Ring: w.Ring, Issuer: w.CA, Now: w.Clock.Now,
@@ -81,7 +82,7 @@ func (w *World) Exec(t testing.TB, query string) error {
 // NewPerson makes a person who is a member of nothing.
 func (w *World) NewPerson(t testing.TB, id string) iam.Actor {
 	t.Helper()
-	Check(t, w.DB.DB.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
+	require.OK(t, w.DB.DB.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
 		_, err := tx.ExecContext(t.Context(), `INSERT INTO person (id, name, admin, created_at) VALUES ($1, $1, FALSE, 1)`, id)
 		return err
 	}))
@@ -91,7 +92,7 @@ func (w *World) NewPerson(t testing.TB, id string) iam.Actor {
 // Join makes a person a member of org.
 func (w *World) Join(t testing.TB, org auth.OrgID, person, role string) iam.Actor {
 	t.Helper()
-	Check(t, w.DB.DB.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
+	require.OK(t, w.DB.DB.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
 		return members.Insert(t.Context(), tx, records.Member{Org: org, Person: person, Role: role, Created: w.Core().Now()})
 	}))
 	return iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: person}}
@@ -101,7 +102,7 @@ func (w *World) Join(t testing.TB, org auth.OrgID, person, role string) iam.Acto
 func (w *World) NewOrg(t testing.TB, profile string) auth.OrgID {
 	t.Helper()
 	o, err := w.Orgs.CreateOrg(t.Context(), w.Admin, records.Org{Name: "Test", Profile: profile})
-	Check(t, err)
+	require.OK(t, err)
 	return o.ID
 }
 
@@ -109,14 +110,14 @@ func (w *World) NewOrg(t testing.TB, profile string) auth.OrgID {
 func (w *World) NewType(t testing.TB, org auth.OrgID, id, class string) {
 	t.Helper()
 	_, err := w.Devices.CreateDeviceType(t.Context(), w.Admin, records.DeviceType{Org: org, ID: id, Class: class})
-	Check(t, err)
+	require.OK(t, err)
 }
 
 // NewDevice creates a device and returns its token.
 func (w *World) NewDevice(t testing.TB, d records.Device) secret.String {
 	t.Helper()
 	_, token, err := w.Devices.CreateDevice(t.Context(), w.Admin, d)
-	Check(t, err)
+	require.OK(t, err)
 	return token
 }
 
@@ -124,7 +125,7 @@ func (w *World) NewDevice(t testing.TB, d records.Device) secret.String {
 func (w *World) NewApplication(t testing.TB, org auth.OrgID) (records.Application, secret.String) {
 	t.Helper()
 	p, token, err := w.Applications.CreateApplication(t.Context(), w.Admin, records.Application{Org: org, Name: "app", Role: rbac.Owner})
-	Check(t, err)
+	require.OK(t, err)
 	return p, token
 }
 
@@ -140,11 +141,11 @@ func (w *World) Simple(t testing.TB) (auth.OrgID, secret.String) {
 // unsealed, so that a test can search its tables.
 func (w *World) Records(t testing.TB) []string {
 	t.Helper()
-	Check(t, sealed.Unseal(t.Context(), w.File))
+	require.OK(t, sealed.Unseal(t.Context(), w.File))
 	log, err := audit.Open(t.Context(), w.File, w.Ring)
-	Check(t, err)
+	require.OK(t, err)
 	all, err := log.After(t.Context(), -1, math.MaxInt32)
-	Check(t, err)
+	require.OK(t, err)
 	var actions []string
 	for _, r := range all {
 		actions = append(actions, r.Action)
@@ -155,7 +156,7 @@ func (w *World) Records(t testing.TB) []string {
 // Count returns how many rows a table has.
 func (w *World) Count(t testing.TB, table string) (n int) {
 	t.Helper()
-	Check(t, w.DB.DB.View(store.ForAll(t.Context()), func(tx *store.Tx) error {
+	require.OK(t, w.DB.DB.View(store.ForAll(t.Context()), func(tx *store.Tx) error {
 		return tx.QueryRowContext(t.Context(), `SELECT COUNT(*) FROM `+table).Scan(&n)
 	}))
 	return n
@@ -165,14 +166,14 @@ func (w *World) Count(t testing.TB, table string) (n int) {
 func (w *World) NamedUser(t *testing.T, org auth.OrgID, name, password string) {
 	t.Helper()
 	_, _, err := w.Users.CreateUserWith(t.Context(), w.Admin, records.User{Org: org, Name: name}, secret.New(password))
-	Check(t, err)
+	require.OK(t, err)
 }
 
 // NewBatch creates an enrolment batch and returns it with its token.
 func (w *World) NewBatch(t testing.TB, b enrolment.Batch) (enrolment.Batch, secret.String) {
 	t.Helper()
 	b, token, err := w.Enrolment.CreateBatch(t.Context(), w.Admin, b, 0)
-	Check(t, err)
+	require.OK(t, err)
 	return b, token
 }
 
@@ -180,7 +181,7 @@ func (w *World) NewBatch(t testing.TB, b enrolment.Batch) (enrolment.Batch, secr
 func (w *World) NewEnrolment(t testing.TB, org auth.OrgID, typ, id string) secret.String {
 	t.Helper()
 	token, err := w.Enrolment.CreateEnrolment(t.Context(), w.Admin, org, typ, id, 0)
-	Check(t, err)
+	require.OK(t, err)
 	return token
 }
 
@@ -188,7 +189,7 @@ func (w *World) NewEnrolment(t testing.TB, org auth.OrgID, typ, id string) secre
 func (w *World) Enrolled(t testing.TB, org auth.OrgID) *x509.Certificate {
 	t.Helper()
 	chain, err := w.Enrolment.Enrol(t.Context(), w.NewEnrolment(t, org, "t", "d"), records.DeviceName{}, NewCSR(t), "192.0.2.9:1")
-	Check(t, err)
+	require.OK(t, err)
 	return chain[0]
 }
 
@@ -217,7 +218,7 @@ func Bridge(org auth.OrgID, name string) applications.Bridge {
 func (w *World) Almost(t *testing.T, p rbac.Permission) iam.Actor {
 	t.Helper()
 	a := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "almost"}}
-	Check(t, w.DB.DB.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
+	require.OK(t, w.DB.DB.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
 		for _, q := range []string{
 			`INSERT INTO role (org, name, description, permissions, created_at) SELECT id, 'almost', '', '', 1 FROM org WHERE TRUE ON CONFLICT (org, name) DO NOTHING`,
 			`INSERT INTO member (org, person, role, created_at) SELECT id, 'almost', 'almost', 1 FROM org WHERE TRUE ON CONFLICT (org, person) DO NOTHING`,
@@ -236,7 +237,7 @@ func (w *World) Almost(t *testing.T, p rbac.Permission) iam.Actor {
 func (w *World) Bootstrapped(t testing.TB) registry.BootstrapResult {
 	t.Helper()
 	b, err := w.Bootstrap(t.Context())
-	Check(t, err)
+	require.OK(t, err)
 	return b
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -43,7 +44,7 @@ var (
 
 func (f firm) set(person string, c members.MemberChange) {
 	f.t.Helper()
-	iamtest.Check(f.t, iamtest.Second(f.Members.SetMember(f.t.Context(), f.Admin, f.Org, person, c)))
+	require.OK(f.t, iamtest.Second(f.Members.SetMember(f.t.Context(), f.Admin, f.Org, person, c)))
 }
 
 func (f firm) limit(person, role string) {
@@ -54,14 +55,14 @@ func (f firm) newKey(by iam.Actor, key records.Application) (string, secret.Stri
 	f.t.Helper()
 	key.Org = f.Org
 	key, token, err := f.Applications.CreateApplication(f.t.Context(), by, key)
-	iamtest.Check(f.t, err)
+	require.OK(f.t, err)
 	return key.Key, token
 }
 
 func (f firm) remove(c leavers.Choices) map[string]leavers.Outcome {
 	f.t.Helper()
 	result, err := f.Leavers.Remove(f.t.Context(), f.Admin, f.Org, "ann", c)
-	iamtest.Check(f.t, err)
+	require.OK(f.t, err)
 	byID := map[string]leavers.Outcome{}
 	for _, o := range result.Items {
 		byID[o.ID] = o
@@ -133,11 +134,11 @@ func TestTokensThatTheMemberWasShown(t *testing.T) {
 	f := newFirm(t)
 	ctx := t.Context()
 	f.set("ann", members.MemberChange{Role: new(rbac.Owner)})
-	iamtest.Check(t, iamtest.Second(f.Members.PutService(ctx, f.Admin, records.Service{Org: f.Org, ID: "ci", Role: "viewer"})))
+	require.OK(t, iamtest.Second(f.Members.PutService(ctx, f.Admin, records.Service{Org: f.Org, ID: "ci", Role: "viewer"})))
 	ofService := records.Application{Maker: auth.Principal{Kind: auth.Service, ID: "ci"}}
 	rotate := func(by iam.Actor, key string, overlap time.Duration) {
 		who := auth.Principal{Org: f.Org, Kind: auth.Application, ID: key}
-		iamtest.Check(t, iamtest.Second(f.Credentials.RotateToken(ctx, by, who, credentials.Rotation{Overlap: overlap})))
+		require.OK(t, iamtest.Second(f.Credentials.RotateToken(ctx, by, who, credentials.Rotation{Overlap: overlap})))
 	}
 	made, known := f.newKey(f.Member, ofService)
 	rotated, _ := f.newKey(f.Admin, records.Application{})
@@ -147,7 +148,7 @@ func TestTokensThatTheMemberWasShown(t *testing.T) {
 	overlapping, _ := f.newKey(f.Member, ofService)
 	rotate(f.Admin, overlapping, time.Hour)
 	forgotten, _ := f.newKey(f.Admin, ofService)
-	iamtest.Check(t, f.Exec(t, `DELETE FROM audit_search WHERE target = '`+forgotten+`'`))
+	require.OK(t, f.Exec(t, `DELETE FROM audit_search WHERE target = '`+forgotten+`'`))
 
 	done := f.remove(endAll)
 	if _, listed := done[replaced]; listed || !done[rotated].Renewed || !done[overlapping].Renewed || !done[forgotten].Unsure || done[forgotten].Renewed {
@@ -174,7 +175,7 @@ func TestRefusedRemovalChangesNothing(t *testing.T) {
 	iamtest.WantCode(t, try(f.Member, renewAll), errs.Invalid)
 	iamtest.WantCode(t, try(f.Admin, leavers.Choices{}), errs.Invalid)
 	iamtest.WantCode(t, try(f.Admin, leavers.Choices{Default: endAll.Default, Items: map[string]leavers.Choice{"key:none": endAll.Default}}), errs.Invalid)
-	iamtest.Check(t, try(f.Admin, leavers.Choices{Default: renewAll.Default, DryRun: true}))
+	require.OK(t, try(f.Admin, leavers.Choices{Default: renewAll.Default, DryRun: true}))
 	wantText(t, errs.Message(f.Members.RemoveMember(ctx, f.Admin, f.Org, "ann")), "--hand-over --new-tokens", "and 51 API keys")
 
 	f.Access.AddBelongings(&access.Handler{
@@ -207,7 +208,7 @@ func TestLimitedCallerLearnsNoNamesBeyondItsGroups(t *testing.T) {
 	}
 	iamtest.WantCode(t, iamtest.Second(f.Leavers.Remove(ctx, lead, f.Org, "ann", handOver)), errs.Denied)
 	c := leavers.Choices{Default: endAll.Default, Items: map[string]leavers.Choice{"key:" + near: handOver.Default}}
-	iamtest.Check(t, iamtest.Second(f.Leavers.Remove(ctx, lead, f.Org, "ann", c)))
+	require.OK(t, iamtest.Second(f.Leavers.Remove(ctx, lead, f.Org, "ann", c)))
 	f.wantSeen(near, token, "d")
 	f.wantSeen(f.Key.Key, f.Token)
 }
@@ -217,18 +218,18 @@ func TestSettingRightsTakesOverWithinLimits(t *testing.T) {
 	f.limit("ann", "viewer")
 	ctx, warnings := warning.Collect(t.Context())
 	same := records.Application{Org: f.Org, Key: f.Key.Key, Role: f.Key.Role}
-	iamtest.Check(t, f.Applications.SetApplicationRights(ctx, f.Admin, same))
+	require.OK(t, f.Applications.SetApplicationRights(ctx, f.Admin, same))
 	wantText(t, warnings.String(), "keepmq app rotate", "stays limited to the groups [hall]")
 	f.wantSeen(f.Key.Key, f.Token, "d")
 	iamtest.WantCode(t, f.Access.May(ctx, f.Actor(), f.Org, rbac.CommandPublish, rbac.SomeDevices), errs.Denied)
-	iamtest.Check(t, f.Applications.SetApplicationRights(ctx, f.Admin, same)) // its owner may widen it
+	require.OK(t, f.Applications.SetApplicationRights(ctx, f.Admin, same)) // its owner may widen it
 	f.wantSeen(f.Key.Key, f.Token, "d", "other")
 }
 
 func TestKeySaysWhyItHasStopped(t *testing.T) {
 	for want, lapse := range map[records.Lapse]func(firm){
 		records.OwnerSuspended: func(f firm) { f.set("ann", members.MemberChange{Disabled: new(true)}) },
-		records.OwnerDisabled:  func(f firm) { iamtest.Check(f.t, f.People.SetPersonDisabled(f.t.Context(), f.Admin, "ann", true)) },
+		records.OwnerDisabled:  func(f firm) { require.OK(f.t, f.People.SetPersonDisabled(f.t.Context(), f.Admin, "ann", true)) },
 		records.OwnerExpired: func(f firm) {
 			f.set("ann", members.MemberChange{Expires: new(f.Clock.Now().Add(time.Hour))})
 			f.wantSeen(f.Key.Key, f.Token, "d", "other")

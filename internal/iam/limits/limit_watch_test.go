@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/limits"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -29,7 +30,7 @@ func TestWarningNearALimit(t *testing.T) {
 	}
 	for _, step := range []struct{ hour, used, want int64 }{{0, 799_999, 0}, {1, 800_000, 1}, {2, 900_000, 1}, {25, 900_000, 2}, {26, 0, 2}, {27, 900_000, 3}} {
 		used = step.used
-		iamtest.Check(t, watch.Check(t.Context(), time.Unix(step.hour*3600, 0)))
+		require.OK(t, watch.Check(t.Context(), time.Unix(step.hour*3600, 0)))
 		if warnings != step.want || watch.IsNear(org, quota.OrgHistoryChannels.String()) != (used >= 800_000) {
 			t.Errorf("%+v: %d warnings", step, warnings)
 		}

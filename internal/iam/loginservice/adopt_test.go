@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
@@ -45,13 +46,13 @@ func TestAdoption(t *testing.T) {
 
 	f.NewType(t, plant, "pump", records.ClassDevice)
 	behind := records.Device{Type: "pump", ID: "behind", Maker: records.External(plant, "fleet", "any")}
-	f.must(f.Devices.RegisterSighted(t.Context(), plant, []records.Device{behind}))
-	f.must(f.Logins.Delete(t.Context(), f.Admin, plant, "fleet"))
+	require.OK(t, f.Devices.RegisterSighted(t.Context(), plant, []records.Device{behind}))
+	require.OK(t, f.Logins.Delete(t.Context(), f.Admin, plant, "fleet"))
 	f.publishes(f.SignsIn(t, as("any"), "user:plant1:any"), "site/any/x own/any !site/any/keys !other")
 	f.SignsIn(t, iamtest.NameLogin("any", "wrong"), "")
 	f.SignsIn(t, as("late"), "")
 	behind, err := f.Devices.Device(t.Context(), f.Admin, plant, "pump", "behind")
-	f.must(err)
+	require.OK(t, err)
 	f.mentions(behind.Maker, "user:plant1:any")
 }
 
@@ -71,7 +72,7 @@ func TestAdoptionNeverWidens(t *testing.T) {
 		user := strconv.Itoa(i)
 		f.SignsIn(t, iamtest.NameLogin(user, c.password), "external:plant1:fleet:"+user)
 		dependent, _, err := f.Logins.Clients(t.Context(), f.Admin, plant, "fleet", iam.Page{})
-		f.must(err)
+		require.OK(t, err)
 		f.mentions(dependent[i].Note, c.note)
 	}
 	f.SignsIn(t, iamtest.NameLogin("weak", "ö \x01"), "user:plant1:weak")
@@ -83,7 +84,7 @@ func TestAdoptionOnAFailingDisk(t *testing.T) {
 	f.DB.FailCommits(errors.New("the disk is full"))
 	f.logsIn("a")
 	ctx, warnings := warning.Collect(t.Context())
-	f.must(iamtest.Second(f.Logins.List(ctx, f.Admin, plant)))
+	require.OK(t, iamtest.Second(f.Logins.List(ctx, f.Admin, plant)))
 	f.mentions(warnings.Texts(), "could not be stored")
 	f.DB.FailCommits(nil)
 	if s := f.status(); s.Adopted != 0 || s.Noted != 1 {
@@ -97,7 +98,7 @@ func TestDeletedUserIsNotAdoptedFromMemory(t *testing.T) {
 	f.change(loginservice.Change{Adopt: new(true)})
 	f.SignsIn(t, as("a"), "user:plant1:a")
 	f.service.Answer(`{"result": "deny"}`)
-	f.must(f.Users.DeleteUser(t.Context(), f.Admin, plant, "a"))
+	require.OK(t, f.Users.DeleteUser(t.Context(), f.Admin, plant, "a"))
 	f.SignsIn(t, as("a"), "")
 }
 
@@ -138,7 +139,7 @@ func TestSharedNameIsNotAdopted(t *testing.T) {
 		login("promoted-"+n, "p", "1", "level/3", adopted)
 	}
 	left, _, err := f.Logins.Clients(t.Context(), f.Admin, plant, "fleet", iam.Page{})
-	f.must(err)
+	require.OK(t, err)
 	if len(left) != 4 {
 		t.Fatalf("the dependent clients are %v", left)
 	}
@@ -158,7 +159,7 @@ func TestDenyingOneFilter(t *testing.T) {
 	for _, g := range []*auth.Grant{before, f.SignsIn(t, as("a"), "user:plant1:a")} {
 		for text, want := range map[string]bool{"#": false, "a/+": false, "a/#": true, "a/b": true, "+/b": true} {
 			filter, err := topic.ParseFilter(text)
-			f.must(err)
+			require.OK(t, err)
 			if err := g.AllowFilter(filter); (err == nil) != want {
 				t.Errorf("%v subscribes to %s: %v", g.Principal(), text, err)
 			}

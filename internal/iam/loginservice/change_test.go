@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
@@ -49,11 +50,11 @@ func TestWhereAServiceMayBe(t *testing.T) {
 
 	idp := jwttest.New(t)
 	keys, err := jwt.ParseKeys(idp.KeySet())
-	f.must(err)
+	require.OK(t, err)
 	issuer := credentials.Issuer{Org: plant, Name: "fleet", Issuer: idp.URL, Audience: "other", Algorithms: []string{"ES256"}, Keys: keys}
 	f.mentions(iamtest.Second(f.Credentials.CreateIssuer(ctx, f.Admin, issuer)), "that of the login service")
 	issuer.Name = "idp"
-	f.must(iamtest.Second(f.Credentials.CreateIssuer(ctx, f.Admin, issuer)))
+	require.OK(t, iamtest.Second(f.Credentials.CreateIssuer(ctx, f.Admin, issuer)))
 	f.mentions(f.Logins.Create(ctx, f.Admin, plant, "idp", settings), "that of a token issuer")
 	f.SignsIn(t, iamtest.NameLogin("a", idp.Token("a", nil)), "")
 	f.called(0) // the issuer's refusal is final
@@ -74,9 +75,9 @@ func TestPermissions(t *testing.T) {
 func TestPendingLoginGoesWithItsDevice(t *testing.T) {
 	f := newFleet(t)
 	f.NewType(t, plant, "pump", records.ClassDevice)
-	f.must(f.Devices.RegisterSighted(t.Context(), plant, []records.Device{{Type: "pump", ID: "a"}}))
+	require.OK(t, f.Devices.RegisterSighted(t.Context(), plant, []records.Device{{Type: "pump", ID: "a"}}))
 	f.logsIn("a")
-	f.must(f.Devices.DeleteDevice(t.Context(), f.Admin, plant, "pump", "a"))
+	require.OK(t, f.Devices.DeleteDevice(t.Context(), f.Admin, plant, "pump", "a"))
 	if n := f.status().Dependent; n != 0 {
 		t.Errorf("%d clients depend on the service", n)
 	}
@@ -85,11 +86,11 @@ func TestPendingLoginGoesWithItsDevice(t *testing.T) {
 func TestTrialTellsOfLocksAndUnusableNames(t *testing.T) {
 	f := newFleet(t)
 	f.service.Answer(`{"result": "allow", "acl": [{"permission": "allow", "action": "publish", "topic": "site/${username}/data"}]}`)
-	f.must(iamtest.Second(f.lock("user:stolen")))
+	require.OK(t, iamtest.Second(f.lock("user:stolen")))
 	for user, note := range map[string]string{"stolen": "it is locked", "a$b": "fills no placeholder"} {
 		login := httpauth.Login{Username: user, Password: secret.New(logintest.Password(user))}
 		trial, err := f.Logins.Try(t.Context(), f.Admin, plant, "fleet", login)
-		f.must(err)
+		require.OK(t, err)
 		f.mentions(trial.Notes, note)
 	}
 }
@@ -102,13 +103,13 @@ func TestOnlyARevocationDropsTheWill(t *testing.T) {
 	f.Clock.Move(time.Hour)
 	f.change(loginservice.Change{Method: new(http.MethodPut)})
 	iamtest.WantCode(t, iamtest.Second(f.Verifier.Renew(t.Context(), g.Ref())), errs.Unauthenticated)
-	f.must(f.PublishesWill(t, g))
+	require.OK(t, f.PublishesWill(t, g))
 
-	f.must(iamtest.Second(f.lock("user:thief")))
+	require.OK(t, iamtest.Second(f.lock("user:thief")))
 	iamtest.WantCode(t, f.PublishesWill(t, thief), errs.Denied)
 	f.change(loginservice.Change{Disabled: new(true)})
 	iamtest.WantCode(t, f.PublishesWill(t, g), errs.Unauthenticated)
-	f.must(f.Logins.Delete(t.Context(), f.Admin, plant, "fleet"))
+	require.OK(t, f.Logins.Delete(t.Context(), f.Admin, plant, "fleet"))
 	f.addService(plant)
 	iamtest.WantCode(t, f.PublishesWill(t, g), errs.Unauthenticated)
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/loginservice"
 	"github.com/keepmq/keepmq/internal/iam/loginservice/httpauth"
@@ -41,29 +42,24 @@ func settingsOf(s *logintest.Service) loginservice.Change {
 
 func (f fleet) addService(org auth.OrgID) *logintest.Service {
 	s := logintest.New(f.t)
-	f.must(f.Logins.Create(f.t.Context(), f.Admin, org, "fleet", settingsOf(s)))
+	require.OK(f.t, f.Logins.Create(f.t.Context(), f.Admin, org, "fleet", settingsOf(s)))
 	return s
-}
-
-func (f fleet) must(err error) {
-	f.t.Helper()
-	iamtest.Check(f.t, err)
 }
 
 func (f fleet) setRules(lines string) {
 	rules, err := users.ParseRules(lines)
-	f.must(err)
-	f.must(f.Users.SetOrgRules(f.t.Context(), f.Admin, plant, rules))
+	require.OK(f.t, err)
+	require.OK(f.t, f.Users.SetOrgRules(f.t.Context(), f.Admin, plant, rules))
 }
 
 func (f fleet) change(c loginservice.Change) {
 	f.t.Helper()
-	f.must(f.Logins.Update(f.t.Context(), f.Admin, plant, "fleet", c))
+	require.OK(f.t, f.Logins.Update(f.t.Context(), f.Admin, plant, "fleet", c))
 }
 
 func (f fleet) status() loginservice.Status {
 	s, err := f.Logins.Get(f.t.Context(), f.Admin, plant, "fleet")
-	f.must(err)
+	require.OK(f.t, err)
 	return s
 }
 
@@ -109,7 +105,7 @@ func (f fleet) called(want int64) {
 func (f fleet) publishes(g *auth.Grant, topics string) {
 	f.t.Helper()
 	renewed, err := f.Verifier.Renew(f.t.Context(), g.Ref())
-	f.must(err)
+	require.OK(f.t, err)
 	for want := range strings.FieldsSeq(topics) {
 		name, forbidden := strings.CutPrefix(want, "!")
 		if iamtest.Allows(f.t, g, auth.Publish, name) == forbidden || iamtest.Allows(f.t, renewed, auth.Publish, name) == forbidden {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
@@ -66,7 +67,7 @@ func TestIdentityDecidesWhoIsAsked(t *testing.T) {
 
 	f.logsIn("a")
 	f.called(1) // plant2's answer was not used
-	f.must(f.Orgs.SetOrgDisabled(t.Context(), f.Admin, "plant2", true))
+	require.OK(t, f.Orgs.SetOrgDisabled(t.Context(), f.Admin, "plant2", true))
 	f.SignsIn(t, at("plant2", as("c")), "")
 	if n := other.Calls.Load(); n != 2 {
 		t.Errorf("plant2's service was called %d times", n)
@@ -78,15 +79,15 @@ func TestKnownNamesAreNeverSent(t *testing.T) {
 	f.NewType(t, plant, "pump", records.ClassDevice)
 	f.NewDevice(t, records.Device{Org: plant, Type: "pump", ID: "made"})
 	seen := records.Device{Org: plant, Type: "pump", ID: "seen"}
-	f.must(f.Devices.RegisterSighted(ctx, plant, []records.Device{seen}))
+	require.OK(t, f.Devices.RegisterSighted(ctx, plant, []records.Device{seen}))
 	f.logsIn("seen")
 	before := f.logsIn("ann")
 	f.called(2)
 
-	f.must(iamtest.Second(f.Credentials.RotateToken(ctx, f.Admin, seen.Principal(), credentials.Rotation{})))
+	require.OK(t, iamtest.Second(f.Credentials.RotateToken(ctx, f.Admin, seen.Principal(), credentials.Rotation{})))
 	f.mentions(f.Heard(t, func() { f.NamedUser(t, plant, "ann", "another-password") }), "external:plant1:fleet:ann")
 	iamtest.WantCode(t, iamtest.Second(f.Verifier.Renew(ctx, before.Ref())), errs.NotFound)
-	f.must(f.Users.SetUserDisabled(ctx, f.Admin, plant, "ann", true))
+	require.OK(t, f.Users.SetUserDisabled(ctx, f.Admin, plant, "ann", true))
 	for _, name := range []string{"ann", "made", "pump:made", "seen"} {
 		f.SignsIn(t, as(name), "")
 		iamtest.WantCode(t, iamtest.Second(f.Logins.Try(ctx, f.Admin, plant, "fleet", httpauth.Login{Username: name})), errs.Conflict)
@@ -139,7 +140,7 @@ func TestAnswersAreRememberedBriefly(t *testing.T) {
 		f.logsIn("a")                                     // which do not hold for another password (mosquitto-go-auth 226)
 	}
 	f.called(2)
-	f.must(f.verify(iamtest.Login("other-id", "a", secret.New("a-secret")))) // mosquitto-auth-plug 190
+	require.OK(t, f.verify(iamtest.Login("other-id", "a", secret.New("a-secret")))) // mosquitto-auth-plug 190
 	f.called(1)
 	f.service.Answer(`{"result": "deny"}`)
 	f.Clock.Move(15 * time.Second)
@@ -160,7 +161,7 @@ func TestLockDropsWhatWasRemembered(t *testing.T) {
 	for user, target := range map[string]string{"a": "user:a", "b": "external:fleet:b"} {
 		f.service.Answer(logintest.Allow)
 		g := f.logsIn(user)
-		f.mentions(f.Heard(t, func() { f.must(iamtest.Second(f.lock(target))) }), g.Principal().String())
+		f.mentions(f.Heard(t, func() { require.OK(t, iamtest.Second(f.lock(target))) }), g.Principal().String())
 		iamtest.WantCode(t, iamtest.Second(f.Verifier.Renew(t.Context(), g.Ref())), errs.Denied)
 		f.service.Answer(`{"result": "deny"}`)
 		f.refused(as(user), errs.Unauthenticated, "result is deny")
@@ -182,7 +183,7 @@ func TestChangeOvertakesACall(t *testing.T) {
 			t.Errorf("%s got in", user)
 		}
 	}
-	during("locked", func() { f.must(iamtest.Second(f.lock("external:fleet:locked"))) })
+	during("locked", func() { require.OK(t, iamtest.Second(f.lock("external:fleet:locked"))) })
 	f.refused(as("locked"), errs.Denied, "stolen")
 	f.called(2)
 	during("taken", func() { f.NamedUser(t, plant, "taken", "another-password") })
@@ -206,8 +207,8 @@ func TestGuessingDoesNotFlood(t *testing.T) {
 		}
 	}
 	f.mentions(f.RefusalLog.List(string(plant)), "too many logins from this address")
-	f.must(f.verify(iamtest.From(as("neighbour"), shared)))
-	f.must(f.verify(iamtest.From(as("victim"), "192.0.2.8:1")))
+	require.OK(t, f.verify(iamtest.From(as("neighbour"), shared)))
+	require.OK(t, f.verify(iamtest.From(as("victim"), "192.0.2.8:1")))
 }
 
 var stormSize = flag.Int("storm", 300, "the clients of TestReconnectStorm")

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/test/framework/mailbox"
 )
@@ -13,7 +14,7 @@ func TestLetterGetsBrandWhenSent(t *testing.T) {
 	s, c := mailbox.New(t, mailbox.Options{}), &clock{now: time.Now()}
 	p := open(t, t.TempDir(), s, c)
 	exec := func(query string) {
-		must(t, p.DB.Update(store.ForAll(t.Context()), func(tx *store.Tx) error { return store.Exec(t.Context(), tx, query) }))
+		require.OK(t, p.DB.Update(store.ForAll(t.Context()), func(tx *store.Tx) error { return store.Exec(t.Context(), tx, query) }))
 	}
 	exec(`INSERT INTO org (id, name, profile, disabled, created_at) VALUES ('frost1', '<b>frost.example', 'plain', FALSE, 1)`)
 	content := Content{Button: "Acknowledge", Link: "/one", SecondButton: "Details", SecondLink: "/two"}
@@ -40,7 +41,7 @@ func TestUnusableLogoAndColour(t *testing.T) {
 		{Name: "Frost", Colour: "red; display: none", Logo: "data:image/png;base64,?"},
 	} {
 		e, err := Content{Brand: b, Link: "/"}.Render("1", "https://mq.example.org", time.Now())
-		must(t, err)
+		require.OK(t, err)
 		if len(e.Images) > 0 || strings.Contains(e.HTML, "<img") || strings.Contains(e.HTML, b.Colour) || !strings.Contains(e.HTML, ">Frost<") {
 			t.Errorf("%+v gives %s", b, e.HTML)
 		}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -16,18 +17,18 @@ func TestScopes(t *testing.T) {
 	s, ctx := iamtest.NewScene(t), t.Context()
 	limited := limitedOwner(t, s, s.IoT)
 	own := records.DeviceName{Type: "t", ID: "d"}
-	iamtest.Check(t, s.Devices.ChangeGroupDevices(ctx, s.Admin, s.IoT, "hall", []records.DeviceName{own}, nil))
+	require.OK(t, s.Devices.ChangeGroupDevices(ctx, s.Admin, s.IoT, "hall", []records.DeviceName{own}, nil))
 	may := func(p rbac.Permission, scope rbac.Scope) error {
 		t.Helper()
-		iamtest.Check(t, s.Access.May(ctx, s.Admin, s.IoT, p, scope))
+		require.OK(t, s.Access.May(ctx, s.Admin, s.IoT, p, scope))
 		iamtest.WantCode(t, s.Access.May(ctx, limited, s.Twin, p, scope), errs.NotFound)
 		return s.Access.May(ctx, limited, s.IoT, p, scope)
 	}
-	iamtest.Check(t, may(rbac.TypeRead, rbac.Shared))
-	iamtest.Check(t, may(rbac.DeviceWrite, rbac.SomeDevices))
-	iamtest.Check(t, may(rbac.MemberWrite, rbac.SomeAccounts))
-	iamtest.Check(t, may(rbac.DeviceWrite, rbac.Device(own)))
-	iamtest.Check(t, may(rbac.GroupRead, rbac.Group("hall")))
+	require.OK(t, may(rbac.TypeRead, rbac.Shared))
+	require.OK(t, may(rbac.DeviceWrite, rbac.SomeDevices))
+	require.OK(t, may(rbac.MemberWrite, rbac.SomeAccounts))
+	require.OK(t, may(rbac.DeviceWrite, rbac.Device(own)))
+	require.OK(t, may(rbac.GroupRead, rbac.Group("hall")))
 
 	iamtest.WantCode(t, may(rbac.DeviceRead, rbac.WholeOrg), errs.Denied)
 	iamtest.WantCode(t, may(rbac.TypeWrite, rbac.Shared), errs.Denied)
@@ -52,9 +53,9 @@ func TestLimitedAccountSeesNoMQTTUsers(t *testing.T) {
 // limitedOwner returns an API key that has every permission, for the new group "hall".
 func limitedOwner(t *testing.T, s *iamtest.Scene, org auth.OrgID) iam.Actor {
 	t.Helper()
-	iamtest.Check(t, iamtest.Second(s.Devices.CreateGroup(t.Context(), s.Admin, records.Group{Org: org, ID: "hall"})))
+	require.OK(t, iamtest.Second(s.Devices.CreateGroup(t.Context(), s.Admin, records.Group{Org: org, ID: "hall"})))
 	rights := records.Application{Org: org, Role: rbac.Owner, Limited: true, Groups: []string{"hall"}}
 	key, _, err := s.Applications.CreateApplication(t.Context(), s.Admin, rights)
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	return iam.Actor{Principal: key.Principal()}
 }

@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
@@ -17,9 +18,7 @@ func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 func TestExistingHomesGetTheTypeOfNewOnes(t *testing.T) {
 	db := dbtest.Open(t, t.TempDir())
 	migration, err := os.ReadFile("../../storage/store/migrations/0311_home_type.sql")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	ctx := store.ForAll(t.Context())
 	var all map[auth.OrgID]records.TypeMappings
 	err = db.Update(ctx, func(tx *store.Tx) (err error) {
@@ -36,9 +35,7 @@ func TestExistingHomesGetTheTypeOfNewOnes(t *testing.T) {
 		all, err = records.ReadMappings(ctx, tx, "")
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	want := map[auth.OrgID]records.TypeMappings{
 		"home00": {"hemtjanst": mapping.OfHome("home00")},
 		"taken0": {"hemtjanst": nil, "hemtjanst-2": mapping.OfHome("taken0")},

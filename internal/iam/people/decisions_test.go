@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -31,7 +32,7 @@ func newCompany(t *testing.T) *company {
 	t.Helper()
 	f := &company{Scene: iamtest.NewScene(t), t: t}
 	f.provider = putProvider(t, f.Scene, corp(f.Scene))
-	iamtest.Check(t, iamtest.Second(f.Devices.CreateGroup(t.Context(), f.Admin, records.Group{Org: f.IoT, ID: "hall"})))
+	require.OK(t, iamtest.Second(f.Devices.CreateGroup(t.Context(), f.Admin, records.Group{Org: f.IoT, ID: "hall"})))
 	return f
 }
 
@@ -47,7 +48,7 @@ func (f *company) signIn(x people.External) (iam.Actor, error) {
 func (f *company) arrive(x people.External) iam.Actor {
 	f.t.Helper()
 	a, err := f.signIn(x)
-	iamtest.Check(f.t, err)
+	require.OK(f.t, err)
 	return a
 }
 
@@ -58,7 +59,7 @@ func (f *company) set(a iam.Actor, c members.MemberChange) error {
 func (f *company) member(a iam.Actor) records.Member {
 	f.t.Helper()
 	m, err := f.Members.Member(f.t.Context(), f.System(), f.IoT, a.Principal.ID)
-	iamtest.Check(f.t, err)
+	require.OK(f.t, err)
 	return m
 }
 
@@ -71,7 +72,7 @@ func (f *company) edit(change func(*people.SignInProvider)) {
 
 func (f *company) remake(issuer string) {
 	f.t.Helper()
-	iamtest.Check(f.t, f.People.DeleteSignInProvider(f.t.Context(), f.Admin, f.IoT, "corp"))
+	require.OK(f.t, f.People.DeleteSignInProvider(f.t.Context(), f.Admin, f.IoT, "corp"))
 	f.edit(func(p *people.SignInProvider) { p.Issuer = issuer })
 }
 
@@ -83,9 +84,9 @@ func (f *company) manages(a iam.Actor) bool {
 func (f *company) invite(email, role string) iam.Actor {
 	f.t.Helper()
 	_, code, err := f.People.Invite(f.t.Context(), f.Admin, people.Invitation{Org: f.IoT, Email: email, Role: role}, 0)
-	iamtest.Check(f.t, err)
+	require.OK(f.t, err)
 	_, a, err := f.People.Enter(f.t.Context(), code, "Invited", people.ForCLI, "", "")
-	iamtest.Check(f.t, err)
+	require.OK(f.t, err)
 	return a
 }
 
@@ -108,11 +109,11 @@ func TestDecisionsOutlastTheProvider(t *testing.T) {
 			return f.People.SetPersonDisabled(f.t.Context(), f.Admin, a.Principal.ID, true)
 		},
 		"demoted, and leaves": func(f *company, a iam.Actor) error {
-			iamtest.Check(f.t, f.set(a, members.MemberChange{Role: new(rbac.Viewer)}))
+			require.OK(f.t, f.set(a, members.MemberChange{Role: new(rbac.Viewer)}))
 			return f.Members.RemoveMember(f.t.Context(), a, f.IoT, a.Principal.ID)
 		},
 		"suspended, and deletes the account": func(f *company, a iam.Actor) error {
-			iamtest.Check(f.t, f.set(a, members.MemberChange{Disabled: new(true)}))
+			require.OK(f.t, f.set(a, members.MemberChange{Disabled: new(true)}))
 			return f.People.Delete(f.t.Context(), a, records.Person{ID: a.Principal.ID}, secret.String{}, func(*store.Tx) error { return nil })
 		},
 	}
@@ -150,7 +151,7 @@ func TestDecisionsOutlastTheProvider(t *testing.T) {
 			f.arrive(everybody["untouched"])
 			for name, decide := range decisions {
 				everybody[name] = colleague(strings.NewReplacer(" ", "", ",", "").Replace(name), "admins")
-				iamtest.Check(t, decide(f, f.arrive(everybody[name])))
+				require.OK(t, decide(f, f.arrive(everybody[name])))
 			}
 			f.Clock.Move(2 * time.Hour)
 			for name, x := range everybody {
@@ -173,7 +174,7 @@ func TestLowerRoleAndEnd(t *testing.T) {
 	a := f.arrive(colleague("ann", "admins"))
 	iamtest.WantCode(t, f.set(a, members.MemberChange{Role: new(rbac.Owner)}), errs.Conflict)
 	iamtest.WantCode(t, f.set(a, members.MemberChange{Expires: &time.Time{}}), errs.Conflict)
-	iamtest.Check(t, f.set(a, members.MemberChange{Role: new("member"), Expires: new(f.member(a).Expires.Truncate(time.Second))}))
+	require.OK(t, f.set(a, members.MemberChange{Role: new("member"), Expires: new(f.member(a).Expires.Truncate(time.Second))}))
 	if m := f.member(a); !m.End().IsZero() {
 		t.Errorf("sending back the time that was read has set the end %v", m.End())
 	}
@@ -191,7 +192,7 @@ func TestLowerRoleAndEnd(t *testing.T) {
 		t.Errorf("between two roles of which neither includes the other, she is %s", state)
 	}
 	f.arrive(colleague("ann", "admins"))
-	iamtest.Check(t, f.set(a, members.MemberChange{Role: new(rbac.Manager), Expires: new(f.Clock.Now().Add(45 * 24 * time.Hour))}))
+	require.OK(t, f.set(a, members.MemberChange{Role: new(rbac.Manager), Expires: new(f.Clock.Now().Add(45 * 24 * time.Hour))}))
 	for _, step := range []struct {
 		days   int
 		state  string
@@ -206,7 +207,7 @@ func TestLowerRoleAndEnd(t *testing.T) {
 		}
 	}
 	iamtest.WantCode(t, iamtest.Second(f.signIn(colleague("ann", "admins"))), errs.Denied)
-	iamtest.Check(t, f.set(a, members.MemberChange{Expires: &time.Time{}}))
+	require.OK(t, f.set(a, members.MemberChange{Expires: &time.Time{}}))
 	if !f.manages(a) || f.member(a).Expires.IsZero() {
 		t.Errorf("without the end: %+v", f.member(a))
 	}
@@ -217,7 +218,7 @@ func TestReadmit(t *testing.T) {
 	f := newCompany(t)
 	ctx := t.Context()
 	invited := f.invite("bob@example.com", "member")
-	iamtest.Check(t, f.Members.RemoveMember(ctx, f.Admin, f.IoT, invited.Principal.ID))
+	require.OK(t, f.Members.RemoveMember(ctx, f.Admin, f.IoT, invited.Principal.ID))
 	iamtest.WantCode(t, iamtest.Second(f.signIn(colleague("bob", "admins"))), errs.Denied)
 	removed, _, err := f.People.RemovedMembers(ctx, f.Admin, f.IoT, iam.Page{})
 	if err != nil || len(removed) != 1 || removed[0].Name != "Invited" {
@@ -230,15 +231,15 @@ func TestReadmit(t *testing.T) {
 		p.Roles = append(p.Roles, people.GroupRole{Group: "board", Role: rbac.Owner})
 	})
 	iamtest.WantCode(t, f.People.Readmit(ctx, manager, f.IoT, "bob@example.com"), errs.Denied)
-	iamtest.Check(t, f.People.Readmit(ctx, f.Admin, f.IoT, "Bob@example.com"))
+	require.OK(t, f.People.Readmit(ctx, f.Admin, f.IoT, "Bob@example.com"))
 	bob := f.arrive(colleague("bob", "admins"))
 
 	// Somebody who has left of their own accord, with no restriction, may return.
-	iamtest.Check(t, f.Members.RemoveMember(ctx, bob, f.IoT, bob.Principal.ID))
+	require.OK(t, f.Members.RemoveMember(ctx, bob, f.IoT, bob.Principal.ID))
 	f.arrive(colleague("bob", "admins"))
 
 	// The same subject at another issuer is somebody else.
-	iamtest.Check(t, f.Members.RemoveMember(ctx, f.Admin, f.IoT, bob.Principal.ID))
+	require.OK(t, f.Members.RemoveMember(ctx, f.Admin, f.IoT, bob.Principal.ID))
 	f.edit(func(p *people.SignInProvider) { p.Name, p.Issuer = "partner", "https://partner.example.net" })
 	f.arrive(people.External{Subject: "id-bob", Groups: []string{"admins"}})
 }
@@ -248,22 +249,22 @@ func TestReturnByInvitation(t *testing.T) {
 	t.Parallel()
 	f := newCompany(t)
 	leaver := f.arrive(colleague("rune", "admins"))
-	iamtest.Check(t, f.Members.RemoveMember(t.Context(), f.Admin, f.IoT, leaver.Principal.ID))
+	require.OK(t, f.Members.RemoveMember(t.Context(), f.Admin, f.IoT, leaver.Principal.ID))
 	ctx, warnings := warning.Collect(t.Context())
 	_, code, err := f.People.Invite(ctx, f.Admin, people.Invitation{Org: f.IoT, Email: "rune@example.com", Role: rbac.Viewer}, 0)
 	if err != nil || !strings.Contains(warnings.String(), "member readmit") {
 		t.Errorf("%s, %v", warnings, err)
 	}
-	iamtest.Check(t, iamtest.Second(f.People.Accept(ctx, leaver, code)))
+	require.OK(t, iamtest.Second(f.People.Accept(ctx, leaver, code)))
 	leaver = f.arrive(colleague("rune", "admins"))
-	iamtest.Check(t, f.Guard().May(ctx, leaver, f.IoT, rbac.DeviceRead, rbac.WholeOrg))
+	require.OK(t, f.Guard().May(ctx, leaver, f.IoT, rbac.DeviceRead, rbac.WholeOrg))
 	if f.manages(leaver) {
 		t.Error("the provider has raised the role of an invitation")
 	}
 	iamtest.WantCode(t, iamtest.Second(f.signIn(colleague("rune"))), errs.Denied)
 
 	manager := f.arrive(colleague("mia", "admins"))
-	iamtest.Check(t, f.set(leaver, members.MemberChange{Role: new(rbac.Owner), Disabled: new(true)}))
+	require.OK(t, f.set(leaver, members.MemberChange{Role: new(rbac.Owner), Disabled: new(true)}))
 	iamtest.WantCode(t, iamtest.Second(f.signIn(colleague("rune", "admins"))), errs.Denied)
 	moved := f.provider
 	moved.Issuer = "https://mine.example.com"
@@ -276,7 +277,7 @@ func TestMappingConcernsOnlyItsMembers(t *testing.T) {
 	ctx := t.Context()
 	vera, both, eng := f.arrive(colleague("vera", "admins")), f.arrive(colleague("both", "admins", "interns")), f.arrive(colleague("eng", "engineers"))
 	key, _, err := f.Applications.CreateApplication(ctx, both, records.Application{Org: f.IoT, Name: "exporter"})
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	to := f.provider
 	to.Roles = []people.GroupRole{{Group: "interns", Role: rbac.Viewer}, {Group: "admins", Role: rbac.Manager}, {Group: "engineers", Role: "member"}}
 	losses, err := f.People.PreviewSignInProvider(ctx, f.Admin, to)
@@ -296,8 +297,8 @@ func TestMappingConcernsOnlyItsMembers(t *testing.T) {
 	}
 
 	// A manager cannot point the provider elsewhere, and so sign in as somebody whom a team makes an owner.
-	iamtest.Check(t, iamtest.Second(f.Members.PutTeam(ctx, f.Admin, records.Team{Org: f.IoT, ID: "board", Role: rbac.Owner})))
-	iamtest.Check(t, f.Members.ChangeTeamMembers(ctx, f.Admin, f.IoT, "board", []string{eng.Principal.ID}, nil))
+	require.OK(t, iamtest.Second(f.Members.PutTeam(ctx, f.Admin, records.Team{Org: f.IoT, ID: "board", Role: rbac.Owner})))
+	require.OK(t, f.Members.ChangeTeamMembers(ctx, f.Admin, f.IoT, "board", []string{eng.Principal.ID}, nil))
 	to.Issuer = "https://mine.example.com"
 	iamtest.WantCode(t, iamtest.Second(f.People.PutSignInProvider(ctx, vera, to, secret.String{})), errs.Denied)
 }
@@ -315,7 +316,7 @@ func TestNameAndAddressFromProvider(t *testing.T) {
 	if err != nil || reader.Email != "ann@example.com" || find(" Ann@Example.com") != ann.Principal.ID {
 		t.Errorf("%+v, %v", reader, err)
 	}
-	iamtest.Check(t, iamtest.Second(f.People.SetMe(ctx, ann, people.PersonChange{Name: new("Annie")})))
+	require.OK(t, iamtest.Second(f.People.SetMe(ctx, ann, people.PersonChange{Name: new("Annie")})))
 	if m := f.member(f.arrive(colleague("ann", "admins"))); m.Name != "Annie" {
 		t.Errorf("her own choice was undone: %s", m.Name)
 	}
@@ -340,11 +341,11 @@ func TestNameAndAddressFromProvider(t *testing.T) {
 	iamtest.WantCode(t, iamtest.Second(f.Members.Find(ctx, zeno, f.Twin, "zeno@example.com")), errs.NotFound)
 
 	// Nobody attracts the commands for an address by claiming it, and a customer finds nobody beyond their groups.
-	iamtest.Check(t, iamtest.Second(f.People.SetMe(ctx, zeno, people.PersonChange{Email: new("ceo@example.com")})))
+	require.OK(t, iamtest.Second(f.People.SetMe(ctx, zeno, people.PersonChange{Email: new("ceo@example.com")})))
 	if find("ceo@example.com") != "" {
 		t.Error("a claimed address names a member")
 	}
-	iamtest.Check(t, f.set(ann, members.MemberChange{Limited: new(true), Groups: &[]string{"hall"}}))
+	require.OK(t, f.set(ann, members.MemberChange{Limited: new(true), Groups: &[]string{"hall"}}))
 	iamtest.WantCode(t, iamtest.Second(f.Members.Find(ctx, ann, f.IoT, "zeno@example.com")), errs.NotFound)
 }
 
@@ -371,8 +372,8 @@ func TestOwnerIsKeptOrAppointed(t *testing.T) {
 	iamtest.WantCode(t, appoint(f.Admin, "bob@example.com"), errs.Conflict)
 
 	// An earlier release let the owner hand over to Ulla for good. Her sign-ins leave that alone, and so must others.
-	iamtest.Check(t, f.Exec(t, `UPDATE member SET role = 'manager' WHERE person = 'tester'`))
-	iamtest.Check(t, f.Exec(t, `UPDATE member SET expires_at = 0, provider_role = '' WHERE provider <> ''`))
+	require.OK(t, f.Exec(t, `UPDATE member SET role = 'manager' WHERE person = 'tester'`))
+	require.OK(t, f.Exec(t, `UPDATE member SET expires_at = 0, provider_role = '' WHERE provider <> ''`))
 	if m := f.member(f.arrive(colleague("ulla", "admins"))); m.Role != rbac.Owner || !m.Expires.IsZero() {
 		t.Errorf("the last owner after a sign-in: %+v", m)
 	}
@@ -380,14 +381,14 @@ func TestOwnerIsKeptOrAppointed(t *testing.T) {
 
 	// Only the provider's word that she has left the company ends it.
 	iamtest.WantCode(t, iamtest.Second(f.signIn(colleague("ulla"))), errs.Denied)
-	iamtest.Check(t, f.Members.RemoveMember(ctx, f.Admin, f.IoT, leaver.Principal.ID))
+	require.OK(t, f.Members.RemoveMember(ctx, f.Admin, f.IoT, leaver.Principal.ID))
 	iamtest.WantCode(t, appoint(bob, "bob@example.com"), errs.Denied)
 	iamtest.WantCode(t, appoint(f.Admin, "ulla@example.com"), errs.Conflict)
 	iamtest.WantCode(t, appoint(f.Admin, "leaver@example.com"), errs.Conflict)
 	iamtest.WantCode(t, appoint(f.Admin, "nobody@example.com"), errs.NotFound)
-	iamtest.Check(t, f.set(bob, members.MemberChange{Disabled: new(true), Limited: new(true), Groups: &[]string{"hall"}}))
-	iamtest.Check(t, appoint(f.Admin, "bob@example.com"))
-	iamtest.Check(t, f.Guard().May(ctx, bob, f.IoT, rbac.OrgWrite, rbac.WholeOrg))
+	require.OK(t, f.set(bob, members.MemberChange{Disabled: new(true), Limited: new(true), Groups: &[]string{"hall"}}))
+	require.OK(t, appoint(f.Admin, "bob@example.com"))
+	require.OK(t, f.Guard().May(ctx, bob, f.IoT, rbac.OrgWrite, rbac.WholeOrg))
 	if actions := f.Records(t); announced != 1 || actions[len(actions)-1] != "member.appoint" {
 		t.Errorf("announced %d times, after %v", announced, actions)
 	}
@@ -400,16 +401,16 @@ func TestLockedOwner(t *testing.T) {
 	ctx := t.Context()
 	ob := f.invite("ob@example.com", rbac.Owner)
 	lock := records.Lock{Kind: records.LockPrincipal, Target: "person:" + ob.Principal.ID, Reason: "left the company"}
-	iamtest.Check(t, iamtest.Second(f.Locks.CreateLock(ctx, f.Admin, lock)))
+	require.OK(t, iamtest.Second(f.Locks.CreateLock(ctx, f.Admin, lock)))
 	if state := f.member(ob).State(f.Clock.Now()); state != records.MemberLocked {
 		t.Errorf("the locked owner is %s", state)
 	}
 	iamtest.WantCode(t, f.Members.RemoveMember(ctx, f.Admin, f.IoT, f.Admin.Principal.ID), errs.Conflict)
-	iamtest.Check(t, f.Exec(t, `UPDATE member SET role = 'viewer' WHERE person = 'tester'`))
+	require.OK(t, f.Exec(t, `UPDATE member SET role = 'viewer' WHERE person = 'tester'`))
 	iamtest.WantCode(t, f.Members.RemoveMember(ctx, f.System(), f.IoT, ob.Principal.ID), errs.Conflict)
 	nothing := func(*store.Tx, records.Member) error { return nil }
-	iamtest.Check(t, iamtest.Second(f.People.AppointOwner(ctx, f.Admin, f.IoT, f.Admin.Principal.ID, nothing)))
-	iamtest.Check(t, f.Members.RemoveMember(ctx, f.Admin, f.IoT, ob.Principal.ID))
+	require.OK(t, iamtest.Second(f.People.AppointOwner(ctx, f.Admin, f.IoT, f.Admin.Principal.ID, nothing)))
+	require.OK(t, f.Members.RemoveMember(ctx, f.Admin, f.IoT, ob.Principal.ID))
 }
 
 func TestSecondMembershipIsNamed(t *testing.T) {
@@ -427,7 +428,7 @@ func TestSecondMembershipIsNamed(t *testing.T) {
 		},
 	} {
 		ctx, warnings := warning.Collect(t.Context())
-		iamtest.Check(t, decide(ctx))
+		require.OK(t, decide(ctx))
 		if !strings.Contains(warnings.String(), second.Principal.ID) {
 			t.Errorf("decision %d: %s", i, warnings)
 		}
@@ -440,23 +441,23 @@ func TestDeletedProviderLeavesKeys(t *testing.T) {
 	f := newCompany(t)
 	ctx := t.Context()
 	vic := f.arrive(colleague("vic", "admins"))
-	iamtest.Check(t, iamtest.Second(f.Members.PutService(ctx, f.Admin, records.Service{Org: f.IoT, ID: "ci", Role: rbac.Viewer})))
+	require.OK(t, iamtest.Second(f.Members.PutService(ctx, f.Admin, records.Service{Org: f.IoT, ID: "ci", Role: rbac.Viewer})))
 	seen, _, err := f.Applications.CreateApplication(ctx, vic, records.Application{Org: f.IoT, Maker: auth.Principal{Kind: auth.Service, ID: "ci"}})
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	own, token, err := f.Applications.CreateApplication(ctx, vic, records.Application{Org: f.IoT, Role: rbac.Manager})
-	iamtest.Check(t, err)
-	iamtest.Check(t, f.set(vic, members.MemberChange{Role: new(rbac.Viewer), Limited: new(true), Groups: &[]string{"hall"}}))
+	require.OK(t, err)
+	require.OK(t, f.set(vic, members.MemberChange{Role: new(rbac.Viewer), Limited: new(true), Groups: &[]string{"hall"}}))
 	losses, err := f.People.PreviewProviderDeletion(ctx, f.Admin, f.IoT, "corp")
 	if err != nil || len(losses) != 1 || !strings.Contains(losses[0].Things, own.Key) || !strings.Contains(losses[0].KnownTokens, seen.Key) {
 		t.Errorf("%v, %v", losses, err)
 	}
-	iamtest.Check(t, f.People.DeleteSignInProvider(ctx, f.Admin, f.IoT, "corp"))
-	iamtest.Check(t, f.Applications.SetApplicationRights(ctx, f.Admin, records.Application{Org: f.IoT, Key: own.Key, Role: rbac.Manager}))
+	require.OK(t, f.People.DeleteSignInProvider(ctx, f.Admin, f.IoT, "corp"))
+	require.OK(t, f.Applications.SetApplicationRights(ctx, f.Admin, records.Application{Org: f.IoT, Key: own.Key, Role: rbac.Manager}))
 	iamtest.WantCode(t, iamtest.Second(f.Verifier.ApplicationActor(ctx, own.Key, token, "")), errs.Unauthenticated)
-	iamtest.Check(t, f.Applications.SetApplicationDisabled(ctx, f.Admin, f.IoT, own.Key, false))
+	require.OK(t, f.Applications.SetApplicationDisabled(ctx, f.Admin, f.IoT, own.Key, false))
 	key, err := f.Verifier.ApplicationActor(ctx, own.Key, token, "")
-	iamtest.Check(t, err)
-	iamtest.Check(t, f.Guard().May(ctx, key, f.IoT, rbac.DeviceRead, rbac.Group("hall")))
+	require.OK(t, err)
+	require.OK(t, f.Guard().May(ctx, key, f.IoT, rbac.DeviceRead, rbac.Group("hall")))
 	iamtest.WantCode(t, f.Guard().May(ctx, key, f.IoT, rbac.DeviceRead, rbac.WholeOrg), errs.Denied)
 	iamtest.WantCode(t, f.Guard().May(ctx, key, f.IoT, rbac.DeviceWrite, rbac.Group("hall")), errs.Denied)
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
@@ -25,11 +26,11 @@ func TestSpareInvitations(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			h, ctx := iamtest.NewHeld(t), t.Context()
 			for _, group := range []string{"north", "south"} {
-				iamtest.Check(t, iamtest.Second(h.Devices.CreateGroup(ctx, h.Admin, records.Group{Org: h.Org, ID: group})))
+				require.OK(t, iamtest.Second(h.Devices.CreateGroup(ctx, h.Admin, records.Group{Org: h.Org, ID: group})))
 			}
 			invite := func(by iam.Actor, email, group string) secret.String {
 				_, code, err := h.People.Invite(ctx, by, people.Invitation{Org: h.Org, Email: email, Limited: true, Groups: []string{group}}, 0)
-				iamtest.Check(t, err)
+				require.OK(t, err)
 				return code
 			}
 			enter := func(code secret.String) error {
@@ -41,24 +42,24 @@ func TestSpareInvitations(t *testing.T) {
 			earlier := invite(h.Admin, "Bob@example.com", "north")
 
 			_, bob, err := h.People.Enter(ctx, invite(h.Admin, "bob@example.com", "north"), "Bob", people.ForCLI, "", "")
-			iamtest.Check(t, err)
+			require.OK(t, err)
 			iamtest.WantCode(t, enter(earlier), errs.Unauthenticated)
 
 			later := invite(h.Admin, "BOB@example.com", "north")
-			iamtest.Check(t, iamtest.Second(h.People.SetMe(ctx, bob, people.PersonChange{Email: &test.address})))
+			require.OK(t, iamtest.Second(h.People.SetMe(ctx, bob, people.PersonChange{Email: &test.address})))
 			remover := h.Admin
 			if test.leaves {
 				remover = bob
 			}
-			iamtest.Check(t, h.Members.RemoveMember(ctx, remover, h.Org, bob.Principal.ID))
+			require.OK(t, h.Members.RemoveMember(ctx, remover, h.Org, bob.Principal.ID))
 			iamtest.WantCode(t, iamtest.Second(h.People.Accept(ctx, bob, later)), errs.Unauthenticated)
 			iamtest.WantCode(t, enter(later), errs.Unauthenticated)
 
 			if _, err := h.People.Invited(ctx, otherCustomer); (err == nil) != test.leaves {
 				t.Errorf("another customer's invitation: %v", err)
 			}
-			iamtest.Check(t, enter(otherAddress))
-			iamtest.Check(t, iamtest.Second(h.People.Accept(ctx, bob, invite(h.Admin, "bob@example.com", "north"))))
+			require.OK(t, enter(otherAddress))
+			require.OK(t, iamtest.Second(h.People.Accept(ctx, bob, invite(h.Admin, "bob@example.com", "north"))))
 		})
 	}
 }

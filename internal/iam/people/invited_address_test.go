@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -20,7 +21,7 @@ func (f *firm) inviteWarned(by iam.Actor, i people.Invitation) (secret.String, s
 	f.t.Helper()
 	ctx, warnings := warning.Collect(f.t.Context())
 	_, code, err := f.People.Invite(ctx, by, i, 0)
-	iamtest.Check(f.t, err)
+	require.OK(f.t, err)
 	return code, warnings.String()
 }
 
@@ -54,20 +55,20 @@ func TestInvitationToMembersAddress(t *testing.T) {
 func TestFormerMemberReturnsWithoutPassword(t *testing.T) {
 	t.Parallel()
 	f, ctx := newFirm(t), t.Context()
-	iamtest.Check(t, f.Members.RemoveMember(ctx, f.Admin, f.org, f.bob.Principal.ID))
+	require.OK(t, f.Members.RemoveMember(ctx, f.Admin, f.org, f.bob.Principal.ID))
 
 	// Only his own organisation frees the address, and only if nobody else expects him.
 	other := f.NewOrg(t, records.ProfilePlain)
 	elsewhere, foreign, err := f.People.Invite(ctx, f.Admin, people.Invitation{Org: other, Email: "bob@example.com"}, 0)
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	code := f.invite(f.mia, people.Invitation{Org: f.org, Email: "bob@example.com"})
 	wantRefusal(t, iamtest.Third(f.enter(foreign)), "keepmq person reset")
 	wantRefusal(t, iamtest.Third(f.enter(code)), "keepmq person reset")
-	iamtest.Check(t, f.People.Uninvite(ctx, f.Admin, other, elsewhere.ID))
+	require.OK(t, f.People.Uninvite(ctx, f.Admin, other, elsewhere.ID))
 
 	_, returned, err := f.enter(code)
-	iamtest.Check(t, err)
-	iamtest.Check(t, f.People.SetPassword(ctx, returned, secret.String{}, secret.New(newPassword)))
+	require.OK(t, err)
+	require.OK(t, f.People.SetPassword(ctx, returned, secret.String{}, secret.New(newPassword)))
 	a, err := f.logIn("bob@example.com", newPassword)
 	if err != nil || a.Principal != returned.Principal || a.Principal == f.bob.Principal {
 		t.Errorf("signed in as %v: %v", a.Principal, err)
@@ -90,9 +91,9 @@ func TestInvitationToConfirmedAddress(t *testing.T) {
 	settled(t, f.World)
 	seen := len(box.All(address))
 	session, second, err := f.enter(f.invite(f.Admin, i))
-	iamtest.Check(t, err)
-	iamtest.Check(t, f.People.SetPassword(ctx, second, secret.String{}, secret.New(newPassword)))
-	iamtest.Check(t, iamtest.Second(f.logIn(address, newPassword)))
+	require.OK(t, err)
+	require.OK(t, f.People.SetPassword(ctx, second, secret.String{}, secret.New(newPassword)))
+	require.OK(t, iamtest.Second(f.logIn(address, newPassword)))
 	iamtest.WantCode(t, iamtest.Second(f.People.ConfirmAddress(ctx, second, secret.New("AAAA-AAAA"))), errs.Denied)
 	wantRefusal(t, iamtest.Second(f.People.ConfirmAddress(ctx, second, secret.New(box.Next(t, address, seen).Code()))), "is now with that account")
 
@@ -110,18 +111,18 @@ func TestPasswordBeforeAddressIsConfirmed(t *testing.T) {
 	const address = "dora@example.com"
 	box := withMail(t, f.World)
 	_, dora, err := f.enter(f.invite(f.mia, people.Invitation{Org: f.org, Email: address}))
-	iamtest.Check(t, err)
-	iamtest.Check(t, f.People.SetPassword(ctx, dora, secret.String{}, secret.New(newPassword)))
+	require.OK(t, err)
+	require.OK(t, f.People.SetPassword(ctx, dora, secret.String{}, secret.New(newPassword)))
 	box.Next(t, address, 0)
 	f.Clock.Move(2 * people.AddressCodeLife)
 
 	iamtest.WantCode(t, iamtest.Second(f.logIn(address, annsPassword)), errs.Unauthenticated)
 	dora, err = f.logIn(address, newPassword)
-	iamtest.Check(t, err)
-	iamtest.Check(t, iamtest.Second(f.People.ConfirmAddress(ctx, dora, secret.New(box.Next(t, address, 1).Code()))))
+	require.OK(t, err)
+	require.OK(t, iamtest.Second(f.People.ConfirmAddress(ctx, dora, secret.New(box.Next(t, address, 1).Code()))))
 
 	// The address does not come back once she has removed it.
-	iamtest.Check(t, iamtest.Second(f.People.SetMe(ctx, dora, people.PersonChange{Email: new(""), Present: secret.New(newPassword)})))
+	require.OK(t, iamtest.Second(f.People.SetMe(ctx, dora, people.PersonChange{Email: new(""), Present: secret.New(newPassword)})))
 	iamtest.WantCode(t, iamtest.Second(f.logIn(address, newPassword)), errs.Unauthenticated)
 }
 
@@ -154,7 +155,7 @@ func TestNewerInvitationReplacesOlder(t *testing.T) {
 		}
 		older, _ := invite(test.older, fmt.Sprintf("Guest%d@example.com", n))
 		newer, warned := invite(test.newer, fmt.Sprintf("guest%d@example.com", n))
-		iamtest.Check(t, iamtest.Second(f.People.Invited(t.Context(), newer)))
+		require.OK(t, iamtest.Second(f.People.Invited(t.Context(), newer)))
 		_, err := f.People.Invited(t.Context(), older)
 		if (err != nil) != test.replaced || !strings.Contains(warned, test.warning) || test.warning == "" && warned != "" {
 			t.Errorf("case %d: the older one: %v; warnings: %s", n, err, warned)

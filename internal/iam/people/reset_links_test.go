@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -39,21 +40,21 @@ func newFirm(t *testing.T) *firm {
 	f := &firm{World: iamtest.NewWorld(t), t: t}
 	f.org, _ = f.Simple(t)
 	for _, group := range []string{"north", "south"} {
-		iamtest.Check(t, iamtest.Second(f.Devices.CreateGroup(t.Context(), f.Admin, records.Group{Org: f.org, ID: group})))
+		require.OK(t, iamtest.Second(f.Devices.CreateGroup(t.Context(), f.Admin, records.Group{Org: f.org, ID: group})))
 	}
 	f.NewPerson(t, "mia")
 	f.mia = f.Join(t, f.org, "mia", rbac.Manager)
 	var err error
 	f.session, f.bob, err = f.enter(f.invite(f.Admin, people.Invitation{Org: f.org, Email: "bob@example.com", Role: "member"}))
-	iamtest.Check(t, err)
-	iamtest.Check(t, f.People.SetPassword(t.Context(), f.bob, secret.String{}, secret.New(annsPassword)))
+	require.OK(t, err)
+	require.OK(t, f.People.SetPassword(t.Context(), f.bob, secret.String{}, secret.New(annsPassword)))
 	return f
 }
 
 func (f *firm) invite(by iam.Actor, i people.Invitation) secret.String {
 	f.t.Helper()
 	_, code, err := f.People.Invite(f.t.Context(), by, i, 0)
-	iamtest.Check(f.t, err)
+	require.OK(f.t, err)
 	return code
 }
 
@@ -70,7 +71,7 @@ func (f *firm) issue(by iam.Actor, scope people.ResetScope) (secret.String, erro
 func (f *firm) link(scope people.ResetScope) secret.String {
 	f.t.Helper()
 	code, err := f.issue(f.mia, scope)
-	iamtest.Check(f.t, err)
+	require.OK(f.t, err)
 	return code
 }
 
@@ -89,7 +90,7 @@ func (f *firm) logIn(email, words string) (iam.Actor, error) {
 
 func (f *firm) change(person iam.Actor, c members.MemberChange) {
 	f.t.Helper()
-	iamtest.Check(f.t, iamtest.Second(f.Members.SetMember(f.t.Context(), f.Admin, f.org, person.Principal.ID, c)))
+	require.OK(f.t, iamtest.Second(f.Members.SetMember(f.t.Context(), f.Admin, f.org, person.Principal.ID, c)))
 }
 
 func (f *firm) limit(person iam.Actor, groups ...string) {
@@ -100,16 +101,16 @@ func (f *firm) limit(person iam.Actor, groups ...string) {
 func (f *firm) addFactor(a iam.Actor) []secret.String {
 	f.t.Helper()
 	factor, address, err := f.People.AddFactor(f.t.Context(), a, "")
-	iamtest.Check(f.t, err)
+	require.OK(f.t, err)
 	recovery, err := f.People.ConfirmFactor(f.t.Context(), a, factor.ID, secret.New(code(f.t, address, f.Core().Now())))
-	iamtest.Check(f.t, err)
+	require.OK(f.t, err)
 	return recovery
 }
 
 // operator returns an administrator of the server.
 func (f *firm) operator() iam.Actor {
 	a := f.NewPerson(f.t, "operator")
-	iamtest.Check(f.t, f.Exec(f.t, `UPDATE person SET admin = TRUE WHERE id = 'operator'`))
+	require.OK(f.t, f.Exec(f.t, `UPDATE person SET admin = TRUE WHERE id = 'operator'`))
 	a.Admin = true
 	return a
 }
@@ -119,7 +120,7 @@ func (f *firm) wantRecords(action string, org auth.OrgID, want int) {
 	f.t.Helper()
 	ctx := f.t.Context()
 	log, err := audit.Open(ctx, f.File, f.Ring)
-	iamtest.Check(f.t, err)
+	require.OK(f.t, err)
 	found, _, err := log.Search(ctx, audit.Scope{Org: org}, audit.Filter{Action: action}, audit.Page{})
 	if err != nil || len(found) != want {
 		f.t.Errorf("%d records of %s in %q, want %d: %v", len(found), action, org, want, err)
@@ -138,19 +139,19 @@ func TestResetLinkSetsPassword(t *testing.T) {
 	f, ctx := newFirm(t), t.Context()
 	f.change(f.bob, members.MemberChange{Role: new(rbac.Manager)})
 	key, token, err := f.Applications.CreateApplication(ctx, f.bob, records.Application{Org: f.org})
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	older, link := f.link(onlyPassword), f.link(onlyPassword)
 	iamtest.WantCode(t, f.setPassword(older), errs.Unauthenticated)
-	iamtest.Check(t, iamtest.Second(f.People.Session(ctx, f.session, home1))) // issuing changes nothing
+	require.OK(t, iamtest.Second(f.People.Session(ctx, f.session, home1))) // issuing changes nothing
 	iamtest.WantCode(t, f.use(people.Reset{Link: link, Password: secret.New("short")}), errs.Invalid)
 	wantRefusal(t, f.use(people.Reset{Link: link, Password: secret.New(newPassword), Email: "eve@example.com"}), "cannot be changed")
 
-	iamtest.Check(t, f.setPassword(link))
+	require.OK(t, f.setPassword(link))
 	iamtest.WantCode(t, f.setPassword(link), errs.Unauthenticated)
 	iamtest.WantCode(t, iamtest.Second(f.People.Session(ctx, f.session, home1)), errs.Unauthenticated)
 	iamtest.WantCode(t, iamtest.Second(f.logIn("bob@example.com", annsPassword)), errs.Unauthenticated)
-	iamtest.Check(t, iamtest.Second(f.logIn("bob@example.com", newPassword)))
-	iamtest.Check(t, iamtest.Second(f.Verifier.Verify(ctx, iamtest.ApplicationLogin(key, token))))
+	require.OK(t, iamtest.Second(f.logIn("bob@example.com", newPassword)))
+	require.OK(t, iamtest.Second(f.Verifier.Verify(ctx, iamtest.ApplicationLogin(key, token))))
 	f.wantRecords("reset-link.create", f.org, 2)
 	f.wantRecords("reset-link.use", f.org, 1)
 
@@ -170,27 +171,27 @@ func TestResetLinkAndSecondFactor(t *testing.T) {
 	x.Code = secret.New("AAAA-AAAA-AAAA-AAAA")
 	iamtest.WantCode(t, f.use(x), errs.Denied)
 	x.Code = recovery[0]
-	iamtest.Check(t, f.use(x))
+	require.OK(t, f.use(x))
 	wantRefusal(t, iamtest.Second(f.logIn("bob@example.com", newPassword)), "second factor is needed")
 
 	link := f.link(onlyFactor)
 	wantRefusal(t, f.setPassword(link), "only the second factor")
-	iamtest.Check(t, f.use(people.Reset{Link: link}))
+	require.OK(t, f.use(people.Reset{Link: link}))
 	bob, err := f.logIn("bob@example.com", newPassword)
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	if n := f.Count(t, "person_recovery"); n != 0 {
 		t.Errorf("%d recovery codes are left", n)
 	}
 
 	f.addFactor(bob)
-	iamtest.Check(t, f.use(people.Reset{Link: f.link(bothResets), Password: secret.New(annsPassword)}))
-	iamtest.Check(t, iamtest.Second(f.logIn("bob@example.com", annsPassword)))
+	require.OK(t, f.use(people.Reset{Link: f.link(bothResets), Password: secret.New(annsPassword)}))
+	require.OK(t, iamtest.Second(f.logIn("bob@example.com", annsPassword)))
 }
 
 // What forbids a link also ends one that was issued before.
 func TestResetLinkGivesNothingNew(t *testing.T) {
 	t.Parallel()
-	exec := func(f *firm, query string) { iamtest.Check(f.t, f.Exec(f.t, query)) }
+	exec := func(f *firm, query string) { require.OK(f.t, f.Exec(f.t, query)) }
 	for name, test := range map[string]struct {
 		change func(*firm)
 		want   string
@@ -203,8 +204,8 @@ func TestResetLinkGivesNothingNew(t *testing.T) {
 		}, "reaches beyond"},
 		"has left another": {func(f *firm) {
 			other := f.NewOrg(f.t, records.ProfilePlain)
-			iamtest.Check(f.t, iamtest.Second(f.People.Accept(f.t.Context(), f.bob, f.invite(f.Admin, people.Invitation{Org: other, Email: "b@example.com"}))))
-			iamtest.Check(f.t, f.Members.RemoveMember(f.t.Context(), f.bob, other, f.bob.Principal.ID))
+			require.OK(f.t, iamtest.Second(f.People.Accept(f.t.Context(), f.bob, f.invite(f.Admin, people.Invitation{Org: other, Email: "b@example.com"}))))
+			require.OK(f.t, f.Members.RemoveMember(f.t.Context(), f.bob, other, f.bob.Principal.ID))
 		}, "reaches beyond"},
 		"administers the server": {func(f *firm) {
 			exec(f, `UPDATE person SET admin = TRUE WHERE id = '`+f.bob.Principal.ID+`'`)
@@ -214,14 +215,14 @@ func TestResetLinkGivesNothingNew(t *testing.T) {
 			f.change(f.bob, members.MemberChange{Role: new(rbac.Owner), Disabled: new(true)})
 		}, "rights that you lack"},
 		"joins a team of owners": {func(f *firm) {
-			iamtest.Check(f.t, iamtest.Second(f.Members.PutTeam(f.t.Context(), f.Admin, records.Team{Org: f.org, ID: "kings", Role: rbac.Owner})))
+			require.OK(f.t, iamtest.Second(f.Members.PutTeam(f.t.Context(), f.Admin, records.Team{Org: f.org, ID: "kings", Role: rbac.Owner})))
 			exec(f, `INSERT INTO team_member (org, team, person) VALUES ('`+string(f.org)+`', 'kings', '`+f.bob.Principal.ID+`')`)
 		}, "rights that you lack"},
 		"is removed": {func(f *firm) {
-			iamtest.Check(f.t, f.Members.RemoveMember(f.t.Context(), f.Admin, f.org, f.bob.Principal.ID))
+			require.OK(f.t, f.Members.RemoveMember(f.t.Context(), f.Admin, f.org, f.bob.Principal.ID))
 		}, "not found"},
 		"is disabled": {func(f *firm) {
-			iamtest.Check(f.t, f.People.SetPersonDisabled(f.t.Context(), f.Admin, f.bob.Principal.ID, true))
+			require.OK(f.t, f.People.SetPersonDisabled(f.t.Context(), f.Admin, f.bob.Principal.ID, true))
 		}, "disabled"},
 		"is on another side": {func(f *firm) {
 			f.limit(f.mia, "north")
@@ -231,7 +232,7 @@ func TestResetLinkGivesNothingNew(t *testing.T) {
 		"the issuer is demoted":   {func(f *firm) { f.change(f.mia, members.MemberChange{Role: new("member")}) }, "member:write"},
 		"the issuer is suspended": {func(f *firm) { f.change(f.mia, members.MemberChange{Disabled: new(true)}) }, "not found"},
 		"the issuer is removed": {func(f *firm) {
-			iamtest.Check(f.t, f.Members.RemoveMember(f.t.Context(), f.Admin, f.org, "mia"))
+			require.OK(f.t, f.Members.RemoveMember(f.t.Context(), f.Admin, f.org, "mia"))
 		}, "not found"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -250,7 +251,7 @@ func TestWhoIssuesResetLinks(t *testing.T) {
 	t.Parallel()
 	f, ctx := newFirm(t), t.Context()
 	key, _, err := f.Applications.CreateApplication(ctx, f.Admin, records.Application{Org: f.org, Role: rbac.Owner})
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	wantRefusal(t, iamtest.Second(f.issue(iam.Actor{Principal: key.Principal()}, onlyPassword)), "only a person")
 	delegated := f.mia
 	delegated.Scoped, delegated.Scope = true, ^rbac.Set(0)
@@ -261,11 +262,11 @@ func TestWhoIssuesResetLinks(t *testing.T) {
 
 	f.limit(f.mia, "north", "south")
 	f.limit(f.bob, "south")
-	iamtest.Check(t, iamtest.Second(f.People.SetMe(ctx, f.mia, people.PersonChange{Email: new("mia@example.com")})))
+	require.OK(t, iamtest.Second(f.People.SetMe(ctx, f.mia, people.PersonChange{Email: new("mia@example.com")})))
 	f.addFactor(f.mia)
 	wantRefusal(t, iamtest.Second(f.issue(f.mia, onlyPassword)), "first verify")
 	f.mia.Verified = true
-	iamtest.Check(t, f.setPassword(f.link(onlyPassword)))
+	require.OK(t, f.setPassword(f.link(onlyPassword)))
 }
 
 func TestServersAdministratorResetsAnybody(t *testing.T) {
@@ -274,15 +275,15 @@ func TestServersAdministratorResetsAnybody(t *testing.T) {
 	operator, other := f.operator(), f.NewOrg(t, records.ProfilePlain)
 	f.Join(t, other, f.bob.Principal.ID, rbac.Owner)
 	link, err := f.People.IssueReset(ctx, operator, "Bob@example.com", onlyPassword)
-	iamtest.Check(t, err)
-	iamtest.Check(t, f.setPassword(link.Code))
+	require.OK(t, err)
+	require.OK(t, f.setPassword(link.Code))
 	for _, org := range []auth.OrgID{f.org, other} {
 		f.wantRecords("reset-link.by_administrator", org, 1)
 		f.wantRecords("reset-link.use", org, 1)
 	}
 	link, err = f.People.IssueReset(ctx, operator, f.bob.Principal.ID, onlyPassword)
-	iamtest.Check(t, err)
-	iamtest.Check(t, f.Exec(t, `UPDATE person SET admin = FALSE WHERE id = 'operator'`))
+	require.OK(t, err)
+	require.OK(t, f.Exec(t, `UPDATE person SET admin = FALSE WHERE id = 'operator'`))
 	wantRefusal(t, f.setPassword(link.Code), "may no longer")
 }
 
@@ -292,28 +293,28 @@ func TestAccountAfterResetByOrganisation(t *testing.T) {
 	f := newFirm(t)
 	ctx, warnings := warning.Collect(t.Context())
 	operator := f.operator()
-	iamtest.Check(t, f.setPassword(f.link(onlyPassword)))
+	require.OK(t, f.setPassword(f.link(onlyPassword)))
 	if at, err := f.People.LastOrgReset(ctx, f.Admin, f.org, f.bob.Principal.ID); err != nil || at.IsZero() {
 		t.Errorf("the owner does not see the reset: %v", err)
 	}
 	login := people.Login{Email: "bob@example.com", Password: secret.New(newPassword), Purpose: people.ForCLI}
 	mias, _, err := f.People.LogIn(ctx, login, home1, "test")
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	bobs, bob, err := f.People.LogIn(ctx, login, home1, "test")
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	invitation := f.invite(f.Admin, people.Invitation{Org: f.NewOrg(t, records.ProfilePlain), Email: "bob@example.com"})
-	iamtest.Check(t, iamtest.Second(f.People.Accept(ctx, bob, invitation)))
+	require.OK(t, iamtest.Second(f.People.Accept(ctx, bob, invitation)))
 	iamtest.WantCode(t, iamtest.Second(f.People.Session(ctx, mias, home1)), errs.Unauthenticated)
-	iamtest.Check(t, iamtest.Second(f.People.Session(ctx, bobs, home1)))
+	require.OK(t, iamtest.Second(f.People.Session(ctx, bobs, home1)))
 	if !strings.Contains(warnings.String(), "change it now") {
 		t.Errorf("warnings: %s", warnings)
 	}
 
 	wantRefusal(t, iamtest.Second(f.People.AddAdministrator(ctx, operator, bob.Principal.ID, "")), "may control it")
 	link, err := f.People.IssueReset(ctx, operator, bob.Principal.ID, bothResets)
-	iamtest.Check(t, err)
-	iamtest.Check(t, f.setPassword(link.Code))
-	iamtest.Check(t, iamtest.Second(f.People.AddAdministrator(ctx, operator, bob.Principal.ID, "")))
+	require.OK(t, err)
+	require.OK(t, f.setPassword(link.Code))
+	require.OK(t, iamtest.Second(f.People.AddAdministrator(ctx, operator, bob.Principal.ID, "")))
 }
 
 func TestResetLinkForAccountWithoutAddress(t *testing.T) {
@@ -325,7 +326,7 @@ func TestResetLinkForAccountWithoutAddress(t *testing.T) {
 			f.NewPerson(t, "carl")
 			f.Join(t, f.org, "carl", "viewer")
 			link, err := f.People.IssueMemberReset(t.Context(), f.mia, f.org, "carl", onlyPassword)
-			iamtest.Check(t, err)
+			require.OK(t, err)
 			x := people.Reset{Link: link.Code, Password: secret.New(newPassword)}
 			wantRefusal(t, f.use(x), "email is needed")
 			if mail {
@@ -335,8 +336,8 @@ func TestResetLinkForAccountWithoutAddress(t *testing.T) {
 				wantRefusal(t, f.use(x), "choose another")
 			}
 			x.Email = "Carl@example.com"
-			iamtest.Check(t, f.use(x))
-			iamtest.Check(t, iamtest.Second(f.logIn("carl@example.com", newPassword)))
+			require.OK(t, f.use(x))
+			require.OK(t, iamtest.Second(f.logIn("carl@example.com", newPassword)))
 		})
 	}
 }
@@ -351,12 +352,12 @@ func TestPersonIsToldOfResetLink(t *testing.T) {
 	if strings.Contains(notice.Text, link.Reveal()) {
 		t.Error("the notice has the link")
 	}
-	iamtest.Check(t, f.People.Disown(t.Context(), linkIn(t, notice, "/disown/"), home1))
+	require.OK(t, f.People.Disown(t.Context(), linkIn(t, notice, "/disown/"), home1))
 	iamtest.WantCode(t, f.setPassword(link), errs.Unauthenticated)
 
-	iamtest.Check(t, f.setPassword(f.link(onlyPassword)))
+	require.OK(t, f.setPassword(f.link(onlyPassword)))
 	awaitSubject(t, f.World, box, "bob@example.net", "Your account was reset")
-	iamtest.Check(t, iamtest.Second(f.logIn("bob@example.net", newPassword)))
+	require.OK(t, iamtest.Second(f.logIn("bob@example.net", newPassword)))
 }
 
 func TestPasswordsOfSingleSignOn(t *testing.T) {
@@ -366,9 +367,9 @@ func TestPasswordsOfSingleSignOn(t *testing.T) {
 	f := &firm{World: s.World, t: t, org: s.IoT, mia: s.Admin}
 	var err error
 	_, f.bob, err = s.People.SignInExternal(ctx, putProvider(t, s, corp(s)), people.External{Subject: "1", Groups: []string{"engineers"}}, home1, "test")
-	iamtest.Check(t, err)
-	iamtest.Check(t, iamtest.Second(s.People.SetMe(ctx, f.bob, people.PersonChange{Email: new("bob@example.com")})))
-	iamtest.Check(t, s.People.SetPassword(ctx, f.bob, secret.String{}, secret.New(annsPassword)))
+	require.OK(t, err)
+	require.OK(t, iamtest.Second(s.People.SetMe(ctx, f.bob, people.PersonChange{Email: new("bob@example.com")})))
+	require.OK(t, s.People.SetPassword(ctx, f.bob, secret.String{}, secret.New(annsPassword)))
 	if !strings.Contains(warnings.String(), "single sign-on") {
 		t.Errorf("warnings: %s", warnings)
 	}
@@ -377,8 +378,8 @@ func TestPasswordsOfSingleSignOn(t *testing.T) {
 
 	wantRefusal(t, iamtest.Second(f.issue(f.mia, bothResets)), "at the provider")
 	f.addFactor(f.bob)
-	iamtest.Check(t, f.use(people.Reset{Link: f.link(onlyFactor)}))
+	require.OK(t, f.use(people.Reset{Link: f.link(onlyFactor)}))
 
 	s.Join(t, s.Twin, f.bob.Principal.ID, "viewer")
-	iamtest.Check(t, iamtest.Second(f.logIn("bob@example.com", annsPassword)))
+	require.OK(t, iamtest.Second(f.logIn("bob@example.com", annsPassword)))
 }

@@ -3,6 +3,7 @@ package profile_test
 import (
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -35,9 +36,7 @@ func TestAlarmDetails(t *testing.T) {
 		{"a user's own message", profile.Plain, "cellar/alarm", events, auth.Principal{Org: "abc123", Kind: auth.User, ID: "alarm"}, true},
 	} {
 		name, err := topic.ParseName(tt.topic)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		// A broker in another process gets the grant as a Spec.
 		g := auth.NewGrant(grant(t, tt.profile, tt.id).Spec())
 		got := string(g.Payload(tt.from, name, []byte(payload)))

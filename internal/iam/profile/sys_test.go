@@ -3,6 +3,7 @@ package profile_test
 import (
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -11,16 +12,12 @@ import (
 // A rule for everybody gives $SYS to MQTT users, and not to devices.
 func TestDevicesGetNoSys(t *testing.T) {
 	filter, err := topic.ParseFilter("$SYS/#")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	rules := []auth.Rule{{Action: auth.Subscribe, Filter: filter}, {Action: auth.Receive, Filter: filter}}
 	for kind, name := range map[auth.Kind]string{auth.User: "ann", auth.Device: "plug:one", auth.Gateway: "hub:one"} {
 		ref := auth.Ref{Principal: auth.Principal{Org: "abc123", Kind: kind, ID: name}, Client: "one"}
 		g, err := profile.Grant(profile.Plain, profile.Identity{Ref: ref, Patterns: rules})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		want := kind == auth.User
 		if (g.AllowFilter(filter) == nil) != want || g.ReceivesAll(filter) != want {
 			t.Errorf("%v: want access to be %v", kind, want)
@@ -38,9 +35,7 @@ func TestTokenLimitsSys(t *testing.T) {
 // Rules of earlier releases for other topics below $SYS still hold.
 func TestOnlyTheFiguresBelongToTheServer(t *testing.T) {
 	filter, err := topic.ParseFilter("$SYS/#")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	id := identity(auth.User, "ann", "one")
 	id.Patterns = []auth.Rule{{Action: auth.Publish, Filter: filter}}
 	table{"$SYS/old/uptime": "$SYS/old/uptime", "$SYS/broker/uptime": ""}.check(t, grant(t, profile.Plain, id), auth.Publish)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -49,12 +50,12 @@ func TestBootstrapOnce(t *testing.T) {
 	}
 	b := first[0]
 	g, err := w.Verifier.Verify(ctx, iamtest.DeviceLogin(b.Org.ID, b.Device.Type+":"+b.Device.ID, b.DeviceToken))
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	if g.Principal() != b.Device.Principal() {
 		t.Error(g.Principal())
 	}
 	_, err = w.Verifier.Verify(ctx, iamtest.ApplicationLogin(b.Application, b.ApplicationToken))
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	w.SignIn(t, b.ConsoleCode)
 	if b := w.Bootstrapped(t); !b.Already || !b.SignedIn {
 		t.Errorf("%+v", b)
@@ -68,7 +69,7 @@ func TestReissueUntilSomebodySignedIn(t *testing.T) {
 	iamtest.WantCode(t, err, errs.NotFound)
 	first := w.Bootstrapped(t)
 	second, err := w.Reissue(ctx)
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	if second.Org.ID != first.Org.ID || second.Administrator != first.Administrator {
 		t.Errorf("%+v, first %+v", second, first)
 	}
@@ -76,16 +77,16 @@ func TestReissueUntilSomebodySignedIn(t *testing.T) {
 	iamtest.WantCode(t, err, errs.Unauthenticated)
 	// What does not sign anybody in goes on.
 	_, err = w.Verifier.Verify(ctx, iamtest.DeviceLogin(first.Org.ID, "sensor:sensor-1", first.DeviceToken))
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	_, err = w.Verifier.Verify(ctx, iamtest.ApplicationLogin(first.Application, first.ApplicationToken))
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	if second.DeviceToken.Reveal()+second.ApplicationToken.Reveal() != "" {
 		t.Error("tokens were shown again")
 	}
 
-	iamtest.Check(t, w.Orgs.DeleteOrg(ctx, w.Admin, first.Org.ID)) // which a person outlives
+	require.OK(t, w.Orgs.DeleteOrg(ctx, w.Admin, first.Org.ID)) // which a person outlives
 	third, err := w.Reissue(ctx)
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	w.SignIn(t, third.CLICode)
 	_, err = w.Reissue(ctx)
 	iamtest.WantCode(t, err, errs.Conflict)

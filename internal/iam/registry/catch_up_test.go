@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
@@ -24,9 +25,9 @@ import (
 // lead returns the registry of a cluster's new leader.
 func lead(t *testing.T, w *iamtest.World, db store.DB) *registry.Registry {
 	authority, err := ca.Open(t.Context(), db, w.Ring)
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	log := rightslog.New(db, "test")
-	iamtest.Check(t, log.Start(t.Context()))
+	require.OK(t, log.Start(t.Context()))
 	return registry.New(registry.Config{DB: db, Ring: w.Ring, Issuer: authority, Now: w.Clock.Now, Log: slog.New(slog.DiscardHandler), RightsLog: log})
 }
 
@@ -78,7 +79,7 @@ func TestRevocationsReachTheNextLeader(t *testing.T) {
 		db := &watchedDB{DB: w.File, priority: store.Urgent}
 		leader := lead(t, w, db)
 		g, err := leader.Verifier.Verify(ctx, iamtest.CertLogin(org, "t:d", cert))
-		iamtest.Check(t, err)
+		require.OK(t, err)
 		revoked := false
 		db.committed = func() {
 			next := lead(t, w, w.File)
@@ -91,7 +92,7 @@ func TestRevocationsReachTheNextLeader(t *testing.T) {
 				t.Errorf("%s: the next leader says %v, %v", name, changed, err)
 			}
 		}
-		iamtest.Check(t, revoke(leader))
+		require.OK(t, revoke(leader))
 		if at := cursorOf(leader); !revoked || at.Told != at.Newest {
 			t.Errorf("%s: revoked %v, and the log ends at %+v", name, revoked, at)
 		}
@@ -105,9 +106,9 @@ func TestGroupsAndLimitsAreLogged(t *testing.T) {
 	w, ctx := iamtest.NewWorld(t), t.Context()
 	w.Registry = lead(t, w, w.File)
 	org, _ := w.Simple(t)
-	iamtest.Check(t, iamtest.Second(w.Devices.CreateGroup(ctx, w.Admin, records.Group{Org: org, ID: "hall"})))
+	require.OK(t, iamtest.Second(w.Devices.CreateGroup(ctx, w.Admin, records.Group{Org: org, ID: "hall"})))
 	key, _, err := w.Applications.CreateApplication(ctx, w.Admin, records.Application{Org: org, Role: rbac.Owner, Limited: true, Groups: []string{"hall"}})
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	for name, change := range map[string]func() error{
 		"group": func() error {
 			return w.Devices.ChangeGroupDevices(ctx, w.Admin, org, "hall", []records.DeviceName{{Type: "t", ID: "d"}}, nil)
@@ -115,7 +116,7 @@ func TestGroupsAndLimitsAreLogged(t *testing.T) {
 		"limits": func() error { return iamtest.Second(w.Limits.PresetLimits(ctx, w.Admin, org, quota.Installation)) },
 	} {
 		before := cursorOf(w.Registry)
-		iamtest.Check(t, change())
+		require.OK(t, change())
 		changed, err := w.CatchUp().Since(ctx, before)
 		if at := cursorOf(w.Registry); err != nil || !changed.Covers(key.Principal()) || at.Told != at.Newest {
 			t.Errorf("%s: %v, %v, and the log ends at %+v", name, changed, err, at)
@@ -156,7 +157,7 @@ func TestPositionFollowsChanges(t *testing.T) {
 		}
 		cancel()
 	})
-	iamtest.Check(t, w.Devices.SetDeviceDisabled(ctx, w.Admin, org, "t", "d", true))
+	require.OK(t, w.Devices.SetDeviceDisabled(ctx, w.Admin, org, "t", "d", true))
 	for _, err := range dropped {
 		if err == nil {
 			t.Error("a dropped reader got a change")
@@ -199,12 +200,12 @@ func TestNewLeaderFollowsOutsideCertificates(t *testing.T) {
 	next := registry.New(registry.Config{DB: w.DB, Ring: w.Ring, Issuer: w.CA, Now: w.Clock.Now, Log: w.Core().Log, Fetch: f.Fetch, Ask: f.RespondOCSP})
 	for _, cert := range []*x509.Certificate{f.Device("d:t:d"), f.OCSPDevice("d:t:d")} {
 		grant, err := w.Verifier.Verify(ctx, iamtest.CertLogin(org, "t:d", cert))
-		iamtest.Check(t, err)
+		require.OK(t, err)
 		_, err = next.Verifier.Renew(ctx, grant.Ref())
 		iamtest.WantCode(t, err, errs.Unavailable)
 		grant, err = next.Verifier.Verify(ctx, iamtest.CertLogin(org, "t:d", cert))
-		iamtest.Check(t, err)
+		require.OK(t, err)
 		_, err = next.Verifier.Renew(ctx, grant.Ref())
-		iamtest.Check(t, err)
+		require.OK(t, err)
 	}
 }

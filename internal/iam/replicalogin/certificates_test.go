@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
@@ -35,7 +36,7 @@ func newHolder(t *testing.T, w *iamtest.World, kind string) holder {
 		h.authority = h.factory.AddTo(h.org, authorities.ClientAuthority{}).ID
 	case "registered":
 		all := []certificates.Registration{{Device: records.DeviceName{Type: "t", ID: "d"}, Fingerprint: ca.Fingerprint(h.cert)}}
-		iamtest.Check(t, iamtest.Second(w.Certificates.Register(t.Context(), w.Admin, h.org, all)))
+		require.OK(t, iamtest.Second(w.Certificates.Register(t.Context(), w.Admin, h.org, all)))
 	}
 	return h
 }
@@ -47,9 +48,9 @@ func (f *follower) admitAfterLeader(t *testing.T, w *iamtest.World, h holder) {
 	t.Helper()
 	f.Applied++
 	f.expect(t, false, f.Applied, h.login())
-	iamtest.Check(t, f.CheckChain(t.Context(), f.Replica, f.Applied, []*x509.Certificate{h.cert}))
+	require.OK(t, f.CheckChain(t.Context(), f.Replica, f.Applied, []*x509.Certificate{h.cert}))
 	want, err := w.Verifier.Verify(t.Context(), h.login())
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	if got := f.expect(t, true, f.Applied, h.login()).Grant; !reflect.DeepEqual(got.Spec(), want.Spec()) {
 		t.Errorf("got %+v, want %+v", got.Spec(), want.Spec())
 	}
@@ -74,7 +75,7 @@ func TestCertificateAdmitsOnlyItsHolder(t *testing.T) {
 			der := slices.Clone(h.cert.Raw)
 			der[len(der)-1]++ // the signature
 			unsigned, err := x509.ParseCertificate(der)
-			iamtest.Check(t, err)
+			require.OK(t, err)
 			f.expect(t, false, f.Applied, iamtest.CertLogin(h.org, "t:d", unsigned))
 			for _, chain := range [][]*x509.Certificate{nil, {unsigned}} {
 				if f.CheckChain(t.Context(), f.Replica, f.Applied, chain) == nil {
@@ -134,7 +135,7 @@ func TestRevokedCertificates(t *testing.T) {
 		t.Run(tt.kind+"/"+tt.name, func(t *testing.T) {
 			h := newHolder(t, w, tt.kind)
 			f.admitAfterLeader(t, w, h)
-			iamtest.Check(t, tt.revoke(h))
+			require.OK(t, tt.revoke(h))
 			f.Applied++
 			f.expect(t, false, f.Applied-1, h.login()) // the replica has it before the front
 			f.expect(t, false, f.Applied, h.login())
@@ -147,7 +148,7 @@ func TestLoginDuringARevocation(t *testing.T) {
 	w, ctx := iamtest.NewWorld(t), t.Context()
 	f := follow(t, w, "leader")
 	h := newHolder(t, w, "issued")
-	iamtest.Check(t, w.ChangeOutside(ctx, func() error {
+	require.OK(t, w.ChangeOutside(ctx, func() error {
 		f.admitAfterLeader(t, w, h)
 		return w.CA.Revoke(ctx, h.cert.SerialNumber, 1)
 	}))
@@ -164,7 +165,7 @@ func TestPublishedStatusNeedsTheLeader(t *testing.T) {
 	factory.AddTo(org, authorities.ClientAuthority{Unchecked: true})
 	for _, cert := range []*x509.Certificate{factory.Device("d:t:d"), factory.OCSPDevice("d:t:d")} {
 		login := iamtest.CertLogin(org, "t:d", cert)
-		iamtest.Check(t, iamtest.Second(w.Verifier.Verify(t.Context(), login)))
+		require.OK(t, iamtest.Second(w.Verifier.Verify(t.Context(), login)))
 		f.expect(t, false, 1, login)
 	}
 }

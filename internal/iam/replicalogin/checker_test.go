@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
@@ -30,7 +31,7 @@ type follower struct {
 
 func follow(t *testing.T, w *iamtest.World, setup string) *follower {
 	w.Core().RightsLog = rightslog.New(w.DB, "leader")
-	iamtest.Check(t, w.Core().RightsLog.Start(t.Context()))
+	require.OK(t, w.Core().RightsLog.Start(t.Context()))
 	checker := replicalogin.New(replicalogin.Config{
 		Master: keyring.NewMaster(w.Dir, nil), Setup: setup, Log: slog.New(slog.DiscardHandler), Now: w.Clock.Now,
 		Restored: func(context.Context, store.Viewer) (func(auth.OrgID) string, error) {
@@ -55,7 +56,7 @@ func TestGrantsAreThoseOfTheLeader(t *testing.T) {
 	f := follow(t, s.World, "leader")
 	for name, login := range s.Good() {
 		want, err := s.Verifier.Verify(t.Context(), login.C)
-		iamtest.Check(t, err)
+		require.OK(t, err)
 		ordinary := login.Want.Kind != auth.Person
 		got := f.expect(t, ordinary, 1, login.C)
 		if !ordinary {
@@ -101,7 +102,7 @@ func TestNoCacheOutlivesARevocation(t *testing.T) {
 			f.Applied++
 			before := f.Applied
 			who := f.expect(t, true, before, login).Grant.Principal()
-			iamtest.Check(t, revoke(who))
+			require.OK(t, revoke(who))
 			f.Applied++
 			f.expect(t, false, before, login) // the replica has it before the front
 			f.expect(t, false, f.Applied, login)
@@ -117,7 +118,7 @@ func TestChangeAfterItsEntry(t *testing.T) {
 	login := iamtest.DeviceLogin(org, "t:d", token)
 	f.expect(t, true, 1, login)
 	f.expect(t, false, 2, login) // it is behind
-	iamtest.Check(t, w.Exec(t, `UPDATE device SET disabled = TRUE`))
+	require.OK(t, w.Exec(t, `UPDATE device SET disabled = TRUE`))
 	f.Applied = 2
 	f.expect(t, false, 2, login)
 }
@@ -130,15 +131,15 @@ func TestReplacedReplica(t *testing.T) {
 	login := iamtest.DeviceLogin(org, "t:d", token)
 
 	empty, err := sqlite.OpenReplica(t.Context(), filepath.Join(t.TempDir(), "empty.db"))
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	f.DB = empty
 	f.expect(t, false, 1, login)
-	iamtest.Check(t, empty.Close())
+	require.OK(t, empty.Close())
 	f.expect(t, false, 1, login)
 
 	f.DB = w.File
 	f.expect(t, true, 1, login)
-	iamtest.Check(t, w.Exec(t, `UPDATE device SET disabled = TRUE`))
+	require.OK(t, w.Exec(t, `UPDATE device SET disabled = TRUE`))
 	f.DB = w.DB
 	f.expect(t, false, 1, login)
 }
@@ -148,7 +149,7 @@ func TestCachedTokenExpires(t *testing.T) {
 	f := follow(t, w, "leader")
 	org, token := w.Simple(t)
 	device := auth.Principal{Org: org, Kind: auth.Device, ID: "t:d"}
-	iamtest.Check(t, w.Credentials.SetTokenExpiry(t.Context(), w.Admin, device, w.Clock.Now().Add(time.Hour)))
+	require.OK(t, w.Credentials.SetTokenExpiry(t.Context(), w.Admin, device, w.Clock.Now().Add(time.Hour)))
 	f.expect(t, true, 1, iamtest.DeviceLogin(org, "t:d", token))
 	w.Clock.Move(2 * time.Hour)
 	f.expect(t, false, 1, iamtest.DeviceLogin(org, "t:d", token))
@@ -166,7 +167,7 @@ func TestLeaderStoresTheUseOfAToken(t *testing.T) {
 	f := follow(t, w, "leader")
 	org, token := w.Simple(t)
 	w.Verifier.NoteUse(f.expect(t, true, 1, iamtest.DeviceLogin(org, "t:d", token)).Grant.Ref())
-	iamtest.Check(t, w.Credentials.StoreUses(t.Context()))
+	require.OK(t, w.Credentials.StoreUses(t.Context()))
 	if got := w.Count(t, "credential_use"); got != 1 {
 		t.Errorf("%d uses are stored", got)
 	}

@@ -5,6 +5,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/catchup"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -18,17 +19,10 @@ var (
 	bob = auth.Principal{Org: "plant1", Kind: auth.User, ID: "bob"}
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // lead starts a leadership.
 func lead(t *testing.T, db store.DB, setup string) *Log {
 	l := New(db, setup)
-	must(t, l.Start(t.Context()))
+	require.OK(t, l.Start(t.Context()))
 	return l
 }
 
@@ -38,7 +32,7 @@ func cursor(l *Log) catchup.Cursor { return catchup.Cursor{Told: l.Announced(), 
 
 // commit appends changes in one transaction of an organisation, and returns what announces the last.
 func commit(t *testing.T, l *Log, changes ...Change) (announced func()) {
-	must(t, l.db.Update(store.ForOrg(t.Context(), "plant1"), func(tx *store.Tx) (err error) {
+	require.OK(t, l.db.Update(store.ForOrg(t.Context(), "plant1"), func(tx *store.Tx) (err error) {
 		for _, c := range changes {
 			if announced, err = l.Append(t.Context(), tx, c); err != nil {
 				return err
@@ -50,7 +44,7 @@ func commit(t *testing.T, l *Log, changes ...Change) (announced func()) {
 }
 
 func remove(t *testing.T, l *Log, seq int64) {
-	must(t, l.db.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
+	require.OK(t, l.db.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
 		return store.Exec(t.Context(), tx, `DELETE FROM rights_change WHERE seq = $1`, seq)
 	}))
 }
@@ -60,7 +54,7 @@ func TestPositionWaitsForAnnouncements(t *testing.T) {
 	slow := commit(t, l, of(ann))
 	commit(t, l, of())()
 	changed, err := lead(t, l.db, "a").Since(t.Context(), cursor(l))
-	must(t, err)
+	require.OK(t, err)
 	if !changed.Covers(ann) || changed.Covers(bob) {
 		t.Errorf("before the announcement: %v", changed)
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/locks"
@@ -17,7 +18,7 @@ import (
 func takesWhileAbsent(t *testing.T, w *iamtest.World, id engine.SessionID, name string) bool {
 	t.Helper()
 	r, err := w.Verifier.AbsentRights(t.Context(), id)
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	return r.Rights.Grant().Takes(auth.Principal{}, iamtest.NameOf(t, name))
 }
 
@@ -32,7 +33,7 @@ func TestAbsentRightsOfADevice(t *testing.T) {
 			t.Errorf("%q does not take exactly its own commands", session.Client)
 		}
 	}
-	iamtest.Check(t, w.Devices.SetDeviceDisabled(t.Context(), w.Admin, org, "t", "d", true))
+	require.OK(t, w.Devices.SetDeviceDisabled(t.Context(), w.Admin, org, "t", "d", true))
 	if takesWhileAbsent(t, w, id, own) {
 		t.Error("a disabled device takes a command")
 	}
@@ -52,8 +53,8 @@ func TestPausedBridgeKeepsItsRights(t *testing.T) {
 	w.NewPerson(t, "eve")
 	eve := w.Join(t, org, "eve", "manager")
 	b, err := w.Applications.CreateBridge(t.Context(), eve, iamtest.Bridge(org, "site"))
-	iamtest.Check(t, err)
-	iamtest.Check(t, w.Applications.SetBridgeDisabled(t.Context(), eve, org, "site", true))
+	require.OK(t, err)
+	require.OK(t, w.Applications.SetBridgeDisabled(t.Context(), eve, org, "site", true))
 	id := engine.SessionID{Owner: b.Principal(), Client: "a:" + string(org) + ":site"}
 	if !takesWhileAbsent(t, w, id, "iot-2/type/t/id/d/evt/status/fmt/json") {
 		t.Error("nothing waits for a paused bridge")
@@ -70,7 +71,7 @@ func TestEndOfALockReachesOfflineSessions(t *testing.T) {
 		t.Helper()
 		reader := s.Core().Feed.Subscribe()
 		defer s.Core().Feed.Unsubscribe(reader)
-		iamtest.Check(t, change())
+		require.OK(t, change())
 		select {
 		case heard, open := <-reader.C: // a closed feed stands for everybody
 			if open && heard.Principal != id.Owner && heard.Principal != (auth.Principal{Org: s.IoT}) {
@@ -91,7 +92,7 @@ func TestEndOfALockReachesOfflineSessions(t *testing.T) {
 		before := s.Core().Now()
 		l.Reason, l.Expires = "stolen", before.Add(time.Minute)
 		made, err := s.Locks.CreateLock(ctx, s.Admin, l)
-		iamtest.Check(t, err)
+		require.OK(t, err)
 		if takesWhileAbsent(t, s.World, id, command) {
 			t.Errorf("%+v does not hold", l)
 		}

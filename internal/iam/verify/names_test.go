@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/timeset"
 	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
@@ -26,7 +27,7 @@ import (
 
 func TestNameReachesOneOrganisation(t *testing.T) {
 	w, ctx := iamtest.Plants(t), t.Context()
-	iamtest.Check(t, w.Hostnames.GiveServerName(ctx, w.Admin, "plant2", "mqtt.two.example"))
+	require.OK(t, w.Hostnames.GiveServerName(ctx, w.Admin, "plant2", "mqtt.two.example"))
 	for _, name := range []string{"ann", "sensor/1", "plant2/ann", "Zähler 1:a"} {
 		w.NamedUser(t, "plant1", name, "password-1")
 	}
@@ -56,7 +57,7 @@ func TestNameReachesOneOrganisation(t *testing.T) {
 		login.ServerName = c.host
 		w.SignsIn(t, login, c.want)
 	}
-	iamtest.Check(t, w.SCRAM(t, auth.Credentials{ClientID: "any"}, "sensor/1", "password-1"))
+	require.OK(t, w.SCRAM(t, auth.Credentials{ClientID: "any"}, "sensor/1", "password-1"))
 	iamtest.WantCode(t, w.SCRAM(t, auth.Credentials{ClientID: "any"}, "ann", "password-2"), errs.Unauthenticated)
 	_, shadowed, err := w.Hostnames.DefaultOrg(ctx, w.Admin)
 	if err != nil || !slices.Equal(shadowed, []string{"plant2/ann"}) {
@@ -65,9 +66,9 @@ func TestNameReachesOneOrganisation(t *testing.T) {
 	_, err = w.Orgs.CreateOrg(ctx, w.Admin, records.Org{ID: "sensor"})
 	iamtest.WantCode(t, err, errs.Conflict)
 
-	iamtest.Check(t, w.Orgs.DeleteOrg(ctx, w.Admin, "plant2"))
+	require.OK(t, w.Orgs.DeleteOrg(ctx, w.Admin, "plant2"))
 	w.SignsIn(t, iamtest.NameLogin("plant2/ann", "password-1"), "") // a retired id stays a prefix
-	iamtest.Check(t, w.Orgs.DeleteOrg(ctx, w.Admin, "plant1"))
+	require.OK(t, w.Orgs.DeleteOrg(ctx, w.Admin, "plant1"))
 	if org, _, err := w.Hostnames.DefaultOrg(ctx, w.Admin); err != nil || org != "" {
 		t.Errorf("default after deletion: %q, %v", org, err)
 	}
@@ -88,7 +89,7 @@ func TestWatsonBesideDefaultOrganisation(t *testing.T) {
 	iamtest.WantCode(t, w.Hostnames.SetDefaultOrg(ctx, w.Admin, org), errs.Invalid)
 	w.NewPerson(t, "owner")
 	iamtest.WantCode(t, w.Hostnames.SetDefaultOrg(ctx, w.Join(t, "plant2", "owner", rbac.Owner), "plant2"), errs.Denied)
-	iamtest.Check(t, w.Hostnames.SetDefaultOrg(ctx, w.Admin, ""))
+	require.OK(t, w.Hostnames.SetDefaultOrg(ctx, w.Admin, ""))
 	w.SignsIn(t, iamtest.NameLogin("ann", "password-1"), "")
 	if !slices.Contains(w.Records(t), "server.default-org") {
 		t.Error("the change is not audited")
@@ -127,14 +128,14 @@ func TestDeviceSignsInByName(t *testing.T) {
 // intermediate returns a CA that f has signed.
 func intermediate(f *iamtest.Factory) *iamtest.Factory {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	iamtest.Check(f.T, err)
+	require.OK(f.T, err)
 	f.Serial++
 	c := &x509.Certificate{SerialNumber: big.NewInt(f.Serial), Subject: pkix.Name{CommonName: "Line"}, IsCA: true, BasicConstraintsValid: true,
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour)}
 	der, err := x509.CreateCertificate(rand.Reader, c, f.Cert, key.Public(), f.Key)
-	iamtest.Check(f.T, err)
+	require.OK(f.T, err)
 	c, err = x509.ParseCertificate(der)
-	iamtest.Check(f.T, err)
+	require.OK(f.T, err)
 	return &iamtest.Factory{T: f.T, W: f.W, Cert: c, Key: key}
 }
 
@@ -143,7 +144,7 @@ func TestCertificateNamesItsHolder(t *testing.T) {
 	f := iamtest.NewFactory(t, w)
 	x := f.AddTo("plant2", authorities.ClientAuthority{})
 	uri, err := url.Parse("spiffe://plant/7")
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	cert := f.Sign(&x509.Certificate{Subject: pkix.Name{CommonName: "plant1/ann", Organization: []string{"Müller, Inc"}},
 		DNSNames: []string{"m7.example"}, EmailAddresses: []string{"m7@example.org"}, URIs: []*url.URL{uri}})
 	w.NamedUser(t, "plant1", "ann", "password-1")
@@ -156,7 +157,7 @@ func TestCertificateNamesItsHolder(t *testing.T) {
 		ca.IdentityURI: "spiffe://plant/7", ca.IdentitySubject: `CN=plant1/ann,O=M\C3\BCller\, Inc`,
 	} {
 		_, err := w.Authorities.UpdateAuthority(ctx, w.Admin, "plant2", x.ID, authorities.AuthorityChange{Identity: &identity})
-		iamtest.Check(t, err)
+		require.OK(t, err)
 		if before != nil {
 			_, err = w.Verifier.Renew(ctx, before.Ref())
 			iamtest.WantCode(t, err, errs.Unauthenticated)
@@ -169,7 +170,7 @@ func TestCertificateNamesItsHolder(t *testing.T) {
 	w.SignsIn(t, login, "")
 
 	second, err := w.Authorities.CreateAuthority(ctx, w.Admin, authorities.ClientAuthority{Org: "plant1", Certificate: f.Cert, Active: true})
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	w.NewPerson(t, "owner")
 	_, err = w.Authorities.VouchForAuthority(ctx, w.Join(t, "plant1", "owner", rbac.Owner), "plant1", second.ID)
 	iamtest.WantCode(t, err, errs.Denied)
@@ -192,12 +193,12 @@ func TestCertificateRegistersAndIsRevoked(t *testing.T) {
 
 	for n, revoked := range []*x509.Certificate{direct, line.Cert} {
 		_, err := w.Verifier.Renew(ctx, grants[n].Ref())
-		iamtest.Check(t, err)
+		require.OK(t, err)
 		f.Revoke(revoked)
 		list, err := f.Fetch(ctx, iamtest.FactoryList, 0)
-		iamtest.Check(t, err)
+		require.OK(t, err)
 		_, err = w.Authorities.UpdateAuthority(ctx, w.Admin, "plant1", x.ID, authorities.AuthorityChange{RevocationList: &list})
-		iamtest.Check(t, err)
+		require.OK(t, err)
 		_, err = w.Verifier.Renew(ctx, grants[n].Ref())
 		iamtest.WantCode(t, err, errs.Unauthenticated)
 	}
@@ -217,7 +218,7 @@ func TestCertificateBesidePassword(t *testing.T) {
 	w.NamedUser(t, "plant1", "ann", "password-1")
 	w.NamedUser(t, "plant2", "ann", "password-2")
 	without := w.SignsIn(t, iamtest.NameLogin("ann", "password-1"), "user:plant1:ann")
-	iamtest.Check(t, w.Users.SetUserRequiresCertificate(ctx, w.Admin, "plant1", "ann", true))
+	require.OK(t, w.Users.SetUserRequiresCertificate(ctx, w.Admin, "plant1", "ann", true))
 	_, err := w.Verifier.Renew(ctx, without.Ref())
 	iamtest.WantCode(t, err, errs.Denied)
 	for _, c := range [][3]string{{"ann", "password-1", "user:plant1:ann"}, {"ann", "wrong", ""}, {"plant2/ann", "password-2", ""}} {
@@ -244,7 +245,7 @@ func TestCertificateBesidePassword(t *testing.T) {
 func TestAnyClientID(t *testing.T) {
 	w, ctx := iamtest.Plants(t), t.Context()
 	from := time.Now()
-	iamtest.Check(t, w.Users.SetOrgRules(ctx, w.Admin, "plant1", []records.Rule{{Action: "publish", Filter: "site/%c/#"}}))
+	require.OK(t, w.Users.SetOrgRules(ctx, w.Admin, "plant1", []records.Rule{{Action: "publish", Filter: "site/%c/#"}}))
 	w.NamedUser(t, "plant1", "ann", "password-1")
 	rules := func(client string) int {
 		login := iamtest.NameLogin("ann", "password-1")
@@ -254,7 +255,7 @@ func TestAnyClientID(t *testing.T) {
 	if rules("m7") != 0 {
 		t.Error("an id that is not assigned has rights")
 	}
-	iamtest.Check(t, w.Users.SetAnyClient(ctx, w.Admin, "plant1", true))
+	require.OK(t, w.Users.SetAnyClient(ctx, w.Admin, "plant1", true))
 	if rules("m7") != 1 || rules("#")+rules("+")+rules("a/b") != 0 {
 		t.Error("a client id must stand for any one level, and for no more")
 	}

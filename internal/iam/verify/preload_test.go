@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
@@ -32,7 +33,7 @@ func (db *countedDB) View(ctx context.Context, fn func(*store.Tx) error) error {
 func newLeader(t *testing.T, w *iamtest.World) (*verify.Service, *countedDB) {
 	db := &countedDB{DB: w.File}
 	authority, err := ca.Open(t.Context(), db, w.Ring)
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	db.reads = 0
 	return registry.New(registry.Config{DB: db, Ring: w.Ring, Issuer: authority, Log: w.Core().Log, Now: w.Clock.Now}).Verifier, db
 }
@@ -48,12 +49,12 @@ func connectFleet(t *testing.T, w *iamtest.World, size int) (org auth.OrgID, ref
 		gateway := iamtest.DeviceLogin(org, "g:"+id, w.NewDevice(t, records.Device{Org: org, Type: "g", ID: id}))
 		gateway.ClientID = "g" + gateway.ClientID[1:]
 		chain, err := w.Enrolment.Enrol(t.Context(), w.NewEnrolment(t, org, "t", id), records.DeviceName{}, iamtest.NewCSR(t), "192.0.2.9:1")
-		iamtest.Check(t, err)
+		require.OK(t, err)
 		w.NamedUser(t, plain, id, "a-long-password")
 		user := iamtest.NameLogin(string(plain)+"/"+id, "a-long-password")
 		for _, login := range []auth.Credentials{device, iamtest.CertLogin(org, "t:"+id, chain[0]), gateway, user} {
 			g, err := w.Verifier.Verify(t.Context(), login)
-			iamtest.Check(t, err)
+			require.OK(t, err)
 			refs = append(refs, g.Ref())
 		}
 	}
@@ -64,16 +65,16 @@ func connectFleet(t *testing.T, w *iamtest.World, size int) (org auth.OrgID, ref
 func TestReadsForALockDoNotGrowWithTheBatch(t *testing.T) {
 	w, ctx := iamtest.NewWorld(t), t.Context()
 	org, refs := connectFleet(t, w, 4)
-	iamtest.Check(t, iamtest.Second(w.Locks.CreateLock(ctx, w.Admin, records.Lock{Org: org, Kind: records.LockType, Target: "g", Reason: "stolen"})))
+	require.OK(t, iamtest.Second(w.Locks.CreateLock(ctx, w.Admin, records.Lock{Org: org, Kind: records.LockType, Target: "g", Reason: "stolen"})))
 	reads := func(batch []auth.Ref) int {
 		leader, db := newLeader(t, w)
-		iamtest.Check(t, leader.Preload(ctx, batch))
+		require.OK(t, leader.Preload(ctx, batch))
 		for _, ref := range batch {
 			_, err := leader.Renew(ctx, ref)
 			if ref.Principal.Kind == auth.Gateway {
 				iamtest.WantCode(t, err, errs.Denied)
 			} else {
-				iamtest.Check(t, err)
+				require.OK(t, err)
 			}
 		}
 		return db.reads
@@ -90,16 +91,16 @@ func TestReadsForALockDoNotGrowWithTheBatch(t *testing.T) {
 func TestPreloadChangesNoAnswer(t *testing.T) {
 	w, ctx := iamtest.NewWorld(t), t.Context()
 	org, refs := connectFleet(t, w, 5)
-	iamtest.Check(t, w.Devices.DeleteDevice(ctx, w.Admin, org, "t", "1"))
-	iamtest.Check(t, w.Devices.SetDeviceDisabled(ctx, w.Admin, org, "t", "2", true))
-	iamtest.Check(t, iamtest.Second(w.CA.RevokeScope(ctx, ca.Scope{Org: org, Type: "t", Device: "3"}, 1)))
+	require.OK(t, w.Devices.DeleteDevice(ctx, w.Admin, org, "t", "1"))
+	require.OK(t, w.Devices.SetDeviceDisabled(ctx, w.Admin, org, "t", "2", true))
+	require.OK(t, iamtest.Second(w.CA.RevokeScope(ctx, ca.Scope{Org: org, Type: "t", Device: "3"}, 1)))
 	stolen := refs[0]
 	stolen.Credential = refs[len(refs)-3].Credential // another device's certificate
 	refs[1] = refs[0]
 	refs = append(refs, stolen)
 
 	leader, _ := newLeader(t, w)
-	iamtest.Check(t, leader.Preload(ctx, refs))
+	require.OK(t, leader.Preload(ctx, refs))
 	for _, ref := range refs {
 		want, refusal := w.Verifier.Renew(ctx, ref)
 		got, err := leader.Renew(ctx, ref)
@@ -107,7 +108,7 @@ func TestPreloadChangesNoAnswer(t *testing.T) {
 			iamtest.WantCode(t, err, errs.CodeOf(refusal))
 			continue
 		}
-		iamtest.Check(t, err)
+		require.OK(t, err)
 		if !reflect.DeepEqual(got.Spec(), want.Spec()) {
 			t.Errorf("got %+v, want %+v", got.Spec(), want.Spec())
 		}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -15,17 +16,11 @@ import (
 func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 
 func TestOutageAndPruning(t *testing.T) {
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	ctx, dir, now := t.Context(), t.TempDir(), time.Now()
 	db := dbtest.Open(t, dir)
 	ring, err := keyring.Open(ctx, dir, db)
-	must(err)
-	must(db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+	require.OK(t, err)
+	require.OK(t, db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		_, err := tx.ExecContext(ctx, `INSERT INTO org (id, name, profile, created_at) VALUES ('abc123', '', 'plain', 1)`)
 		if err != nil {
 			return err
@@ -41,7 +36,7 @@ func TestOutageAndPruning(t *testing.T) {
 				kept++
 			}
 		})
-		must(err)
+		require.OK(t, err)
 		return kept, lost, pruned
 	}
 	const n = 20_000
@@ -56,17 +51,17 @@ func TestOutageAndPruning(t *testing.T) {
 		t.Fatal("the store did not fail")
 	}
 	dbtest.Mend(t, db)
-	must(l.Write(ctx))
+	require.OK(t, l.Write(ctx))
 	kept, lost, pruned := read()
 	if kept+lost != n || lost == 0 || !pruned.IsZero() {
 		t.Errorf("%d kept and %d lost of %d, pruned up to %v", kept, lost, n, pruned)
 	}
-	must(l.prune(ctx, 10_000))
+	require.OK(t, l.prune(ctx, 10_000))
 	if left, _, pruned := read(); left == 0 || left >= kept || pruned.IsZero() {
 		t.Errorf("over the size limit: %d left, pruned up to %v", left, pruned)
 	}
 	now = now.Add(keep + time.Hour)
-	must(l.prune(ctx, maxStored))
+	require.OK(t, l.prune(ctx, maxStored))
 	if left, _, _ := read(); left != 0 {
 		t.Errorf("over the age limit: %d left", left)
 	}

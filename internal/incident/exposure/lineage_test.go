@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/base/timeset"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -26,13 +27,6 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // A change is what the audit log records.
 type change struct {
 	org            auth.OrgID
@@ -47,10 +41,10 @@ func follow(t *testing.T, changes []change) *Lineage {
 	ctx, dir := t.Context(), t.TempDir()
 	db := dbtest.Open(t, dir)
 	ring, err := keyring.Open(ctx, dir, db)
-	must(t, err)
+	require.OK(t, err)
 	log, err := audit.Open(ctx, db, ring)
-	must(t, err)
-	must(t, db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+	require.OK(t, err)
+	require.OK(t, db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		for _, c := range changes {
 			who, _ := Principal(c.org, c.actor)
 			actor := iam.Actor{Principal: who, Address: "192.0.2.66:4711"}
@@ -63,7 +57,7 @@ func follow(t *testing.T, changes []change) *Lineage {
 	during := timeset.Period{From: time.Now().Add(-time.Hour), Until: time.Now().Add(time.Hour)}
 	declared := slices.Concat(alert.Resources, applications.Resources, devices.Resources, members.Resources, people.Resources)
 	all, err := (&Service{Audit: log, Opens: resource.ActionKinds(declared)}).Follow(ctx, "plant1", "application:stolen", during)
-	must(t, err)
+	require.OK(t, err)
 	return all[0]
 }
 

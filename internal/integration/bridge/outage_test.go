@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/applications"
 	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt"
@@ -64,14 +65,10 @@ func TestDisconnectLosesNoMessage(t *testing.T) {
 	trust := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: x509.NewCertPool(), NextProtos: []string{"mqtt"}}
 	trust.RootCAs.AddCert(server.Certificate())
 	c, err := client.Dial(t.Context(), client.Config{Address: server.Listener.Addr().String(), ClientID: "bridge", TLS: trust})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	defer c.Abort()
 	m, err := c.Receive(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	markReceived()
 	<-c.Done()
 	out, _ := routes(t, "us", applications.BridgeRoute{Direction: "out", Filter: "#", QoS: 1})

@@ -3,6 +3,7 @@ package forwarding
 import (
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -26,7 +27,7 @@ func TestEngineOutage(t *testing.T) {
 		}
 		host.Down()
 	}
-	must(t, w.DeleteConnector(t.Context(), root, ours, c.ID))
+	require.OK(t, w.DeleteConnector(t.Context(), root, ours, c.ID))
 	host.Recover(t)
 	host.Await(t, "the session ends", auth.Principal{Org: ours}, func(s engine.Stats) bool { return s.Sessions == 0 })
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/integration/route/httpsend"
 )
 
@@ -37,7 +38,7 @@ func TestRequestsAreBuiltOneAtATime(t *testing.T) {
 		var first httpsend.Request
 		runtime.ReadMemStats(&before)
 		for r, err := range j.plan(slices.Repeat([]message{m}, atOnce)) {
-			must(t, err)
+			require.OK(t, err)
 			first = r
 			break
 		}

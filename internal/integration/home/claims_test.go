@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
@@ -70,9 +71,7 @@ func TestJanitorFollowsRules(t *testing.T) {
 	h := newHouse(t)
 	h.run()
 	for _, m := range [][2]string{{"provider/p", "{}"}, {"device/1", device("light/hall", "p")}, {"provider/p", ""}} {
-		if err := h.publish("ann", m[0], m[1]); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, h.publish("ann", m[0], m[1]))
 	}
 	h.becomes("current/light/hall/reachable", "0")
 }

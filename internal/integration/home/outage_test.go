@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/integration/home"
 )
@@ -16,7 +17,7 @@ func TestEngineOutage(t *testing.T) {
 	k := home.New(home.Config{Roots: roots, Engine: client, Log: slog.New(slog.DiscardHandler), Orgs: h.homes})
 	k.RetryAfter(time.Hour)
 	remotetest.Run(t, k.Run)
-	remotetest.Soon(t, "both first rounds have failed", func() bool {
+	require.Eventually(t, 8*time.Second, "both first rounds have failed", func() bool {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		return h.asked >= 3

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
@@ -19,7 +20,7 @@ func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 // start returns the Service of a server that has just started with some ranges in its configuration.
 func start(t *testing.T, w *iamtest.World, inFile ...netip.Prefix) *Service {
 	s := New(Config{DB: w.File, People: w.People, List: &List{InFile: inFile}, Changed: func(context.Context) {}})
-	iamtest.Check(t, s.Load(t.Context()))
+	require.OK(t, s.Load(t.Context()))
 	return s
 }
 
@@ -33,7 +34,7 @@ func TestAllowAndWithdraw(t *testing.T) {
 	s := start(t, w)
 	guard, restarts := s.cfg.List.Guard(), 0
 	s.cfg.Changed = func(context.Context) { restarts++ }
-	iamtest.Check(t, s.Allow(ctx, w.Admin, " 192.168.1.77/24 "))
+	require.OK(t, s.Allow(ctx, w.Admin, " 192.168.1.77/24 "))
 	if guard.Check(netip.MustParseAddr("192.168.1.20")) != nil || s.allows("192.168.2.20") {
 		t.Error("an earlier guard does not allow exactly the range")
 	}
@@ -50,7 +51,7 @@ func TestOnlyAdministratorsDecide(t *testing.T) {
 	w, ctx := iamtest.NewWorld(t), t.Context()
 	s, owner := start(t, w), w.Admin
 	owner.Admin = false
-	iamtest.Check(t, s.Allow(ctx, w.Admin, "10.0.0.1"))
+	require.OK(t, s.Allow(ctx, w.Admin, "10.0.0.1"))
 	_, statusErr := s.Status(ctx, owner)
 	for _, err := range []error{statusErr, s.Allow(ctx, owner, "10.0.0.2"), s.Withdraw(ctx, owner, "10.0.0.1/32")} {
 		if errs.CodeOf(err) != errs.Denied {
@@ -62,7 +63,7 @@ func TestOnlyAdministratorsDecide(t *testing.T) {
 func TestConfigurationDecides(t *testing.T) {
 	t.Parallel()
 	w, ctx := iamtest.NewWorld(t), t.Context()
-	iamtest.Check(t, start(t, w).Allow(ctx, w.Admin, "10.0.0.1"))
+	require.OK(t, start(t, w).Allow(ctx, w.Admin, "10.0.0.1"))
 	s := start(t, w, netip.MustParsePrefix("10.9.0.0/16"))
 	if err := s.Allow(ctx, w.Admin, "10.0.0.2"); errs.CodeOf(err) != errs.Conflict || s.allows("10.0.0.1") || !s.allows("10.9.0.1") {
 		t.Errorf("the configuration does not decide alone: %v", err)

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
@@ -29,10 +30,10 @@ func numbers(from, to int) (all []string) {
 // atOnce publishes so that a route finds all the messages in its backlog.
 func (f *fixture) atOnce(name string, payloads ...string) {
 	f.t.Helper()
-	f.must(f.SetPaused(f.t.Context(), f.owner, ours, name, true))
+	require.OK(f.t, f.SetPaused(f.t.Context(), f.owner, ours, name, true))
 	f.cfg.Runner.Await(f.t.Context())
 	f.publish(meter1, payloads...)
-	f.must(f.SetPaused(f.t.Context(), f.owner, ours, name, false))
+	require.OK(f.t, f.SetPaused(f.t.Context(), f.owner, ours, name, false))
 	f.cfg.Runner.Await(f.t.Context())
 }
 
@@ -112,7 +113,7 @@ func TestReceiversTextIsOnlyForThoseWhoMayReceive(t *testing.T) {
 		t.Errorf("status %+v", s)
 	}
 	r, err := f.Get(t.Context(), f.key(records.Application{Org: ours, Role: "auditor"}), ours, "out")
-	f.must(err)
+	require.OK(t, err)
 	f.stop()
 	if seen := fmt.Sprint(r.Status) + f.log.String(); strings.Contains(seen, "TypeError") {
 		t.Errorf("an auditor and the log have %s", seen)
@@ -189,7 +190,7 @@ func TestFullListDropsNothingWhileTheBacklogHasRoom(t *testing.T) {
 	}
 	f.alerted("route.failing")
 	_, err := f.Discard(t.Context(), f.owner, ours, "out", f.failures(f.owner, "out")[0].ID)
-	f.must(err)
+	require.OK(t, err)
 	f.await("out", func(s delivery.Status) bool { return s.State == delivery.Retrying && s.Lag == 0 })
 
 	f.publish(meter1, numbers(0, 10)...)

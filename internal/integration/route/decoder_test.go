@@ -5,13 +5,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/mqtt/decoder"
 )
 
 func TestRoutesSeeDecodedPayloads(t *testing.T) {
 	f := start(t)
-	f.must(f.registry.Devices.SetDecoder(t.Context(), root, ours, "meter", &decoder.Definition{Layout: "n:u8"}))
+	require.OK(t, f.registry.Devices.SetDecoder(t.Context(), root, ours, "meter", &decoder.Definition{Layout: "n:u8"}))
 	const copied, readings = "topic:copy", "influxdb://localhost/plant"
 	for _, c := range []struct {
 		spec    Spec
@@ -29,7 +30,7 @@ func TestRoutesSeeDecodedPayloads(t *testing.T) {
 	} {
 		c.spec.From = "site/#"
 		trials, err := f.Preview(t.Context(), f.owner, ours, c.spec, &Sample{Topic: meter1, Payload: []byte(c.payload)})
-		f.must(err)
+		require.OK(t, err)
 		got := fmt.Sprintf("<%s> %v %s", trials[0].Message.Payload, trials[0].Message.Readings, trials[0].Reason)
 		if trials[0].Verdict != c.verdict || !strings.Contains(got, c.want) {
 			t.Errorf("%+v: %v %s", c, trials[0].Verdict, got)

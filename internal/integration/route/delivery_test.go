@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
@@ -50,15 +51,11 @@ func TestDeadDestination(t *testing.T) {
 	f.alerted("route.failing")
 	alerts := alert.New(alert.Config{DB: f.cfg.DB, Ring: f.cfg.Ring, Access: f.cfg.Access, Log: slog.New(slog.DiscardHandler)})
 	for _, subject := range []string{"route out", "route deleted"} {
-		if err := alerts.Raise(t.Context(), alert.Alert{Org: ours, Rule: "route.failing", Subject: subject}); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, alerts.Raise(t.Context(), alert.Alert{Org: ours, Rule: "route.failing", Subject: subject}))
 	}
 	wantOpen := func(n int) {
 		t.Helper()
-		if err := f.cfg.Runner.ResolveAlerts(t.Context(), alerts); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, f.cfg.Runner.ResolveAlerts(t.Context(), alerts))
 		if open, err := alerts.Alerts(t.Context(), f.owner, ours, alert.Open, "", 10); err != nil || len(open) != n {
 			t.Errorf("open alerts: %v, %v; want %d", open, err, n)
 		}
@@ -80,11 +77,11 @@ func TestFullBacklogRefusesNobody(t *testing.T) {
 	f.limits.Store(&limits)
 	f.engine.Limit(ours, limits.With(quota.OrgQueue, 1))
 	f.create("out", f.toReceiver("site/#"))
-	f.must(f.SetPaused(t.Context(), f.owner, ours, "out", true))
+	require.OK(t, f.SetPaused(t.Context(), f.owner, ours, "out", true))
 	f.cfg.Runner.Await(t.Context())
 	f.publish(meter1, "1", "2", "3", "4", "5")
 	f.await("out", func(s delivery.Status) bool { return s.Lag == 3 && s.DroppedFull == 2 })
-	f.must(f.SetPaused(t.Context(), f.owner, ours, "out", false))
+	require.OK(t, f.SetPaused(t.Context(), f.owner, ours, "out", false))
 	f.await("out", idle)
 	f.has("3", "4", "5")
 	if s, err := f.engine.Stats(t.Context(), auth.Principal{Org: ours}); err != nil || s.Queued != 0 || s.QueuedBytes != 0 {
@@ -95,7 +92,7 @@ func TestFullBacklogRefusesNobody(t *testing.T) {
 func TestQoS0IsCountedWhenDropped(t *testing.T) {
 	f := start(t)
 	f.create("out", f.toReceiver("site/#"))
-	f.must(f.SetPaused(t.Context(), f.owner, ours, "out", true))
+	require.OK(t, f.SetPaused(t.Context(), f.owner, ours, "out", true))
 	f.cfg.Runner.Await(t.Context())
 	const n = 12
 	for range n {
@@ -136,7 +133,7 @@ func TestQoS0OutlastsAStop(t *testing.T) {
 func TestQoS0IsAlertedAtAStop(t *testing.T) {
 	f := start(t)
 	f.create("out", f.toReceiver("site/#"))
-	f.must(f.SetPaused(t.Context(), f.owner, ours, "out", true))
+	require.OK(t, f.SetPaused(t.Context(), f.owner, ours, "out", true))
 	f.cfg.Runner.Await(t.Context())
 	for range 2 {
 		f.send(engine.Message{Org: ours}, meter1, strings.Repeat("x", 8<<20))
@@ -152,9 +149,9 @@ func TestFailedMessages(t *testing.T) {
 	f := start(t)
 	ctx := t.Context()
 	f.create("out", f.toReceiver("site/#"))
-	f.must(f.SetPaused(ctx, f.owner, ours, "out", true))
+	require.OK(t, f.SetPaused(ctx, f.owner, ours, "out", true))
 	f.publish(meter1, "1", `"poison"`, "2", `"poison"`)
-	f.must(f.SetPaused(ctx, f.owner, ours, "out", false))
+	require.OK(t, f.SetPaused(ctx, f.owner, ours, "out", false))
 	f.await("out", idle)
 	f.has("1", "2")
 	failed := f.failures(f.owner, "out")
@@ -162,7 +159,7 @@ func TestFailedMessages(t *testing.T) {
 		t.Fatalf("failed: %+v", failed)
 	}
 	f.alerted("route.rejected")
-	f.must(f.cfg.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
+	require.OK(t, f.cfg.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
 		var sealed []byte
 		err := tx.QueryRowContext(ctx, `SELECT sealed FROM route_failure LIMIT 1`).Scan(&sealed)
 		if strings.Contains(string(sealed), meter1) {
@@ -174,9 +171,9 @@ func TestFailedMessages(t *testing.T) {
 	f.retry("out")
 	f.await("out", func(s delivery.Status) bool { return s.Rejected == 4 && s.Failed == 2 })
 	_, err := f.Discard(ctx, f.owner, ours, "out", failed[1].ID)
-	f.must(err)
+	require.OK(t, err)
 	_, err = f.Update(ctx, f.owner, ours, "out", Change{Transform: new(`{"was": $}`)})
-	f.must(err)
+	require.OK(t, err)
 	f.cfg.Runner.Await(ctx)
 	f.retry("out")
 	f.await("out", func(s delivery.Status) bool { return s.Failed == 0 })
@@ -200,24 +197,24 @@ func TestDeletion(t *testing.T) {
 		t.Helper()
 		f.cfg.Runner.Await(ctx)
 		var rows int64
-		f.must(f.cfg.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
+		require.OK(t, f.cfg.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
 			return tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM route_failure`).Scan(&rows)
 		}))
 		if s, err := f.engine.Stats(ctx, auth.Principal{Org: ours}); err != nil || s.Sessions != want || rows != want {
 			t.Errorf("%d sessions and %d failed messages, want %d: %v", s.Sessions, rows, want, err)
 		}
 	}
-	f.must(f.Delete(ctx, f.owner, ours, "a"))
+	require.OK(t, f.Delete(ctx, f.owner, ours, "a"))
 	left(2)
 	f.stop()
-	f.must(f.cfg.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+	require.OK(t, f.cfg.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		_, err := tx.ExecContext(ctx, `DELETE FROM route WHERE name = 'b'`)
 		return err
 	}))
 	f.run(f.cfg)
 	left(1)
-	f.must(f.registry.Orgs.SetOrgDisabled(ctx, root, ours, true))
-	f.must(f.registry.Orgs.DeleteOrg(ctx, root, ours))
+	require.OK(t, f.registry.Orgs.SetOrgDisabled(ctx, root, ours, true))
+	require.OK(t, f.registry.Orgs.DeleteOrg(ctx, root, ours))
 	left(0)
 }
 
@@ -246,11 +243,11 @@ func TestPreviewOnLiveMessages(t *testing.T) {
 func TestPreviewWaitsForAMessageThatPasses(t *testing.T) {
 	f := start(t)
 	p, err := newPlan(Spec{From: "site/#", Where: "$ > 8", To: "topic:hot"})
-	f.must(err)
+	require.OK(t, err)
 	rights, err := f.rightsOf(t.Context(), f.owner, ours)
-	f.must(err)
+	require.OK(t, err)
 	st := &stage{org: ours, id: "preview", plan: p}
-	f.must(f.prepare(t.Context(), st, rights))
+	require.OK(t, f.prepare(t.Context(), st, rights))
 	arrived := make(chan delivery.Input, 10)
 	for i := range cap(arrived) {
 		arrived <- delivery.Input{Topic: meter1, Payload: fmt.Append(nil, i)}

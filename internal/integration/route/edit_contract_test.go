@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
@@ -177,7 +178,7 @@ func (f *fixture) inKafka(address string, n int) (all []string) {
 	consumer, err := kgo.NewClient(
 		kgo.SeedBrokers(strings.TrimSuffix(strings.TrimPrefix(address, "kafka://"), "/t")), kgo.DialTLSConfig(&tls.Config{RootCAs: roots}),
 		kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	f.must(err)
+	require.OK(f.t, err)
 	defer consumer.Close()
 	ctx, cancel := context.WithTimeout(f.t.Context(), time.Minute)
 	defer cancel()

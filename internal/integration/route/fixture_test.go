@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/worklink"
 	"github.com/keepmq/keepmq/internal/cluster/worklink/linktest"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -76,13 +77,6 @@ type fixture struct {
 	log      strings.Builder
 }
 
-func (f *fixture) must(err error) {
-	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
-}
-
 // stated returns what the type "scaled" states about its channels.
 func (*fixture) stated(context.Context, auth.OrgID) (reading.TypeMeanings, error) {
 	return reading.TypeMeanings{"scaled": {"celsius": {Scale: 0.1, Missing: []string{"999"}}}}, nil
@@ -97,14 +91,14 @@ func start(t *testing.T) *fixture {
 	f.registry = base.Registry
 	for _, org := range []auth.OrgID{ours, theirs} {
 		_, err := f.registry.Orgs.CreateOrg(ctx, root, records.Org{ID: org, Profile: records.ProfilePlain})
-		f.must(err)
+		require.OK(t, err)
 	}
 	meters := &mapping.Mapping{Events: []string{"site/+/{device}/data"}}
 	_, err := f.registry.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: ours, ID: "meter", Mapping: meters})
-	f.must(err)
+	require.OK(t, err)
 	f.owner = f.key(records.Application{Org: ours, Role: rbac.Owner})
 	f.engine, err = partition.OpenLocal(ctx, base.EngineOptions())
-	f.must(err)
+	require.OK(t, err)
 	f.limits.Store(new(quota.Defaults()))
 	f.status.Store(http.StatusOK)
 	f.receiver = httptest.NewTLSServer(http.HandlerFunc(f.receive))
@@ -121,7 +115,7 @@ func start(t *testing.T) *fixture {
 		f.stop()
 		f.leaders.HandOver()
 		f.receiver.Close()
-		f.must(f.engine.Close())
+		require.OK(t, f.engine.Close())
 	})
 	return f
 }
@@ -185,7 +179,7 @@ func (f *fixture) receive(w http.ResponseWriter, r *http.Request) {
 func (f *fixture) key(a records.Application) iam.Actor {
 	f.t.Helper()
 	a, _, err := f.registry.Applications.CreateApplication(f.t.Context(), root, a)
-	f.must(err)
+	require.OK(f.t, err)
 	return iam.Actor{Principal: a.Principal()}
 }
 
@@ -196,7 +190,7 @@ func (f *fixture) toReceiver(from string) Spec {
 func (f *fixture) create(name string, spec Spec) {
 	f.t.Helper()
 	_, err := f.Create(f.t.Context(), f.owner, ours, name, spec)
-	f.must(err)
+	require.OK(f.t, err)
 	f.cfg.Runner.Await(f.t.Context())
 }
 
@@ -204,11 +198,11 @@ func (f *fixture) send(m engine.Message, name, payload string) {
 	f.t.Helper()
 	var err error
 	m.Topic, err = topic.ParseName(name)
-	f.must(err)
+	require.OK(f.t, err)
 	m.Payload = []byte(payload)
 	done := make(chan error, 1)
 	f.engine.Publish(f.t.Context(), &m, func(err error) { done <- err })
-	f.must(<-done)
+	require.OK(f.t, <-done)
 }
 
 // publish returns when the messages are acknowledged.
@@ -222,18 +216,17 @@ func (f *fixture) publish(name string, payloads ...string) {
 // await returns the status of a route once done accepts it.
 func (f *fixture) await(name string, done func(delivery.Status) bool) delivery.Status {
 	f.t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(time.Minute); ; <-tick.C {
+	var status delivery.Status
+	accepted := require.Poll(time.Minute, func() bool {
 		r, err := f.Get(f.t.Context(), root, ours, name)
-		f.must(err)
-		if done(r.Status) {
-			return r.Status
-		}
-		if time.Now().After(deadline) {
-			f.t.Fatalf("route %s stays at %+v", name, r.Status)
-		}
+		require.OK(f.t, err)
+		status = r.Status
+		return done(status)
+	})
+	if !accepted {
+		f.t.Fatalf("route %s stays at %+v", name, status)
 	}
+	return status
 }
 
 func idle(s delivery.Status) bool { return s.State == delivery.Running && s.Lag == 0 }
@@ -246,7 +239,7 @@ func in(state string) func(delivery.Status) bool {
 func (f *fixture) retry(name string) {
 	f.t.Helper()
 	_, err := f.Retry(f.t.Context(), root, ours, name, "")
-	f.must(err)
+	require.OK(f.t, err)
 }
 
 // has checks the payloads that the receiver has taken, and returns their documents.
@@ -267,7 +260,7 @@ func (f *fixture) has(want ...string) []document {
 func (f *fixture) failures(a iam.Actor, name string) []delivery.Failure {
 	f.t.Helper()
 	all, _, err := f.Failed(f.t.Context(), a, ours, name, 0, 100)
-	f.must(err)
+	require.OK(f.t, err)
 	return all
 }
 

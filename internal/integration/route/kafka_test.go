@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 )
@@ -17,7 +18,7 @@ func (f *fixture) kafka() (string, *kfake.Cluster) {
 	config := f.receiver.TLS.Clone()
 	config.NextProtos = nil
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.TLS(config), kfake.SeedTopics(1, "t"))
-	f.must(err)
+	require.OK(f.t, err)
 	f.t.Cleanup(cluster.Close)
 	return "kafka://" + cluster.ListenAddrs()[0] + "/t", cluster
 }
@@ -59,12 +60,12 @@ func TestRecordsThatKafkaDeletesAreCounted(t *testing.T) {
 	options := destination.Options{CA: f.ca}
 	f.create("in", Spec{From: address, To: "topic:cmd/{device}", Options: options})
 	f.await("in", idle)
-	f.must(f.SetPaused(t.Context(), f.owner, ours, "in", true))
+	require.OK(t, f.SetPaused(t.Context(), f.owner, ours, "in", true))
 	f.create("out", Spec{From: "site/#", To: address, Options: options})
 	f.publish(meter1, "1")
 	f.await("out", idle)
-	f.must(cluster.DeleteRecords("t", 0, 1))
-	f.must(f.SetPaused(t.Context(), f.owner, ours, "in", false))
+	require.OK(t, cluster.DeleteRecords("t", 0, 1))
+	require.OK(t, f.SetPaused(t.Context(), f.owner, ours, "in", false))
 	f.await("in", func(s delivery.Status) bool { return s.DroppedUnread == 1 && s.Dropped() == 1 })
 	f.alerted("route.dropped")
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
 
@@ -18,9 +19,9 @@ func TestRouteLimitCanBeRaised(t *testing.T) {
 	f.limits.Store(new(quota.Defaults().With(quota.OrgRoutes, 50).With(quota.OrgQueue, 1000)))
 	f.create("more", f.toReceiver("site/#"))
 	used, err := f.Count(t.Context(), ours)
-	f.must(err)
+	require.OK(t, err)
 	backlog, _, err := f.backlogLimits(t.Context(), ours)
-	f.must(err)
+	require.OK(t, err)
 	if used != 21 || backlog != 20 {
 		t.Errorf("%d routes with backlogs of %d", used, backlog)
 	}

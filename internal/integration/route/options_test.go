@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
@@ -16,7 +17,7 @@ import (
 func (f *fixture) update(name string, change Change) Route {
 	f.t.Helper()
 	r, err := f.Update(f.t.Context(), f.owner, ours, name, change)
-	f.must(err)
+	require.OK(f.t, err)
 	f.cfg.Runner.Await(f.t.Context())
 	return r
 }
@@ -24,12 +25,12 @@ func (f *fixture) update(name string, change Change) Route {
 func TestHTTPSBatchSize(t *testing.T) {
 	f := start(t)
 	f.create("out", f.toReceiver("site/#"))
-	f.must(f.SetPaused(t.Context(), f.owner, ours, "out", true))
+	require.OK(t, f.SetPaused(t.Context(), f.owner, ours, "out", true))
 	_, err := f.Update(t.Context(), f.owner, ours, "out", Change{BatchSize: new(501)})
 	f.refused(err, errs.Invalid, "from 1 to 500")
 	f.update("out", Change{BatchSize: new(1)})
 	f.publish(meter1, "1", "2", "3")
-	f.must(f.SetPaused(t.Context(), f.owner, ours, "out", false))
+	require.OK(t, f.SetPaused(t.Context(), f.owner, ours, "out", false))
 	f.await("out", idle)
 	f.has("1", "2", "3")
 	if len(f.requests) != 3 {
@@ -45,7 +46,7 @@ func TestKafkaSecretsStayWithTheirServer(t *testing.T) {
 	f.create("out", Spec{From: "site/#", To: address, Options: options, Key: secret.New(keys.Key), Password: secret.New("p")})
 	r := f.update("out", Change{To: new(address + "2")})
 	stored, err := store.Value[string](store.ForAll(t.Context()), f.cfg.DB, `SELECT body FROM route`)
-	f.must(err)
+	require.OK(t, err)
 	if r.Key.Reveal() != "" || strings.Contains(stored, "PRIVATE") {
 		t.Error("the key is in the clear")
 	}
@@ -98,10 +99,10 @@ func TestOlderInfluxRouteKeepsItsFields(t *testing.T) {
 	spec := f.toReceiver("site/#")
 	spec.To = "influxdb://" + f.receiver.Listener.Addr().String() + "/plant"
 	sealer, err := f.cfg.Ring.Sealer(ctx, ours)
-	f.must(err)
+	require.OK(t, err)
 	old := &record{Spec: spec, Owner: f.owner.Stored(), key: delivery.Key{Org: ours, ID: newID()}, name: "old"}
 	old.sealed = sealer.Seal(nil, fmt.Appendf(nil, `{"from": %q, "to": %q}`, spec.From, spec.To), old.sealedFor())
-	f.must(f.cfg.DB.Update(ctx, func(tx *store.Tx) error { return old.write(ctx, tx) }))
+	require.OK(t, f.cfg.DB.Update(ctx, func(tx *store.Tx) error { return old.write(ctx, tx) }))
 	f.create("new", spec)
 	for name, want := range map[string]string{"old": destination.SharedFields, "new": ""} {
 		if r := f.update(name, Change{Where: new("true")}); r.Options.Fields != want {

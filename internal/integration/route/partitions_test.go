@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/cluster/worklink/linktest"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -39,9 +40,9 @@ func (f *fixture) inCluster() {
 
 // divide changes the layout, and returns a meter's topic in each partition.
 func (f *fixture) divide(partitions int) []string {
-	f.must(f.engine.Repartition(f.t.Context(), ours, partitions, "site/+/{key}/#"))
+	require.OK(f.t, f.engine.Repartition(f.t.Context(), ours, partitions, "site/+/{key}/#"))
 	layout, err := partition.LayoutOf(f.t.Context(), f.engine, ours)
-	f.must(err)
+	require.OK(f.t, err)
 	topics := make([]string, partitions)
 	for i := range 100 {
 		name := fmt.Sprintf("site/hall/m%d/data", i)
@@ -52,7 +53,7 @@ func (f *fixture) divide(partitions int) []string {
 }
 
 func (f *fixture) setPaused(paused bool) {
-	f.must(f.SetPaused(f.t.Context(), f.owner, ours, "out", paused))
+	require.OK(f.t, f.SetPaused(f.t.Context(), f.owner, ours, "out", paused))
 	f.cfg.Runner.Await(f.t.Context())
 }
 
@@ -108,7 +109,7 @@ func (f *fixture) onceAndInOrder(got []string, sent int) {
 	var rounds [meters]int
 	for _, text := range got {
 		n, err := strconv.Atoi(text)
-		f.must(err)
+		require.OK(f.t, err)
 		if len(got) != sent || n/meters != rounds[n%meters] {
 			f.t.Fatalf("want %d numbers, those of each meter in order; got %v", sent, got)
 		}
@@ -122,7 +123,7 @@ func (f *fixture) onceAndInOrder(got []string, sent int) {
 func onceThroughFaults(db table) {
 	sent := db.throughFaults()
 	var got []string
-	db.must(db.conn.QueryRow(db.t.Context(), `SELECT array_agg(payload::text ORDER BY n) FROM messages`).Scan(&got))
+	require.OK(db.t, db.conn.QueryRow(db.t.Context(), `SELECT array_agg(payload::text ORDER BY n) FROM messages`).Scan(&got))
 	db.onceAndInOrder(got, sent)
 }
 
@@ -133,11 +134,11 @@ func TestPartitionsIntoKafka(t *testing.T) {
 	options := destination.Options{CA: f.ca}
 	f.create("in", Spec{From: address, To: "topic:back", Options: options})
 	f.await("in", idle)
-	f.must(f.SetPaused(t.Context(), f.owner, ours, "in", true))
+	require.OK(t, f.SetPaused(t.Context(), f.owner, ours, "in", true))
 	f.create("out", Spec{From: "site/#", To: address, Options: options})
 	sent := f.throughFaults()
 	f.create("back", f.toReceiver("back"))
-	f.must(f.SetPaused(t.Context(), f.owner, ours, "in", false))
+	require.OK(t, f.SetPaused(t.Context(), f.owner, ours, "in", false))
 	f.await("back", func(s delivery.Status) bool { return s.Delivered >= uint64(sent) })
 	f.onceAndInOrder(f.payloads(), sent)
 }
@@ -167,7 +168,7 @@ func TestPartitionsActAsOneRoute(t *testing.T) {
 			f.publish(name, "1")
 		}
 		stored, err := f.records(ctx, ours)
-		f.must(err)
+		require.OK(t, err)
 		f.await("out", func(s delivery.Status) bool {
 			return s.State == delivery.Retrying && s.Lag == 3 && len(f.cfg.Runner.Head(ctx, stored[0].key, 10)) == 3
 		})
@@ -195,10 +196,10 @@ func TestPartitionsActAsOneRoute(t *testing.T) {
 			f.t.Errorf("authorization %q", got)
 		}
 
-		f.must(f.Delete(ctx, f.owner, ours, "out"))
+		require.OK(t, f.Delete(ctx, f.owner, ours, "out"))
 		f.cfg.Runner.Await(ctx)
 		stats, err := f.engine.Stats(ctx, auth.Principal{Org: ours})
-		f.must(err)
+		require.OK(t, err)
 		rows, err := store.Value[int](store.ForAll(ctx), f.cfg.DB, `SELECT COUNT(*) FROM route_count`)
 		if rows != 0 || stats.Subscriptions != 0 || err != nil {
 			f.t.Errorf("%d rows and %+v are left: %v", rows, stats, err)
@@ -210,20 +211,20 @@ func TestPartitionsFollowRightsAtOnce(t *testing.T) {
 	inThreePartitions(t, func(f *fixture, topics []string) {
 		ctx := f.t.Context()
 		_, err := f.registry.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "hall"})
-		f.must(err)
+		require.OK(t, err)
 		mine := []records.DeviceName{{Type: "meter", ID: strings.Split(topics[1], "/")[2]}}
 		_, _, err = f.registry.Devices.CreateDevice(ctx, root, records.Device{Org: ours, Type: "meter", ID: mine[0].ID})
-		f.must(err)
-		f.must(f.registry.Devices.ChangeGroupDevices(ctx, root, ours, "hall", mine, nil))
+		require.OK(t, err)
+		require.OK(t, f.registry.Devices.ChangeGroupDevices(ctx, root, ours, "hall", mine, nil))
 		f.owner = f.key(records.Application{Org: ours, Role: rbac.Owner, Limited: true, Groups: []string{"hall"}})
 		f.create("out", f.toReceiver("#"))
 		f.publish(topics[1], "1")
 		f.publish(topics[2], "2")
 		f.await("out", idle)
-		f.must(f.registry.Devices.ChangeGroupDevices(ctx, root, ours, "hall", nil, mine))
+		require.OK(t, f.registry.Devices.ChangeGroupDevices(ctx, root, ours, "hall", nil, mine))
 		f.publish(topics[1], "3")
 		f.await("out", idle)
-		f.must(f.registry.Applications.DeleteApplication(ctx, root, ours, f.owner.Principal.ID))
+		require.OK(t, f.registry.Applications.DeleteApplication(ctx, root, ours, f.owner.Principal.ID))
 		f.publish(topics[1], "4")
 		f.await("out", in(delivery.Denied))
 		f.has("1")
@@ -261,7 +262,7 @@ func (f *fixture) inEach(topics []string, payload string) delivery.Status {
 // epochs returns those of the first partitions.
 func (db table) epochs(partitions int) []string {
 	var all []string
-	db.must(db.conn.QueryRow(db.t.Context(), `SELECT array_agg(epoch ORDER BY route COLLATE "C") FROM keepmq_routes`).Scan(&all))
+	require.OK(db.t, db.conn.QueryRow(db.t.Context(), `SELECT array_agg(epoch ORDER BY route COLLATE "C") FROM keepmq_routes`).Scan(&all))
 	return all[:partitions]
 }
 
@@ -270,9 +271,9 @@ func epochsOutlastALayout(db table) {
 	topics := db.divide(4)
 	db.stop()
 	stored, err := db.records(db.t.Context(), ours)
-	db.must(err)
+	require.OK(db.t, err)
 	// New sessions, as those of a route that is created now.
-	db.must(db.engine.Drop(db.t.Context(), auth.Principal{Org: ours, Kind: auth.System, ID: engine.RouteOwner + stored[0].key.ID}))
+	require.OK(db.t, db.engine.Drop(db.t.Context(), auth.Principal{Org: ours, Kind: auth.System, ID: engine.RouteOwner + stored[0].key.ID}))
 	db.inCluster()
 	db.inEach(topics, "1")
 	before := db.epochs(4)
@@ -292,7 +293,7 @@ func (f *fixture) pastARefusedTail(bad string) {
 	f.publish(f.divide(3)[2], "1")
 	f.setPaused(false)
 	stored, err := f.records(f.t.Context(), ours)
-	f.must(err)
+	require.OK(f.t, err)
 	s := f.await("out", func(s delivery.Status) bool {
 		f.transact(func(ctx context.Context, tx *store.Tx) error { // ends the workers' pauses
 			_, err := f.cfg.Runner.Retry(ctx, tx, stored[0].key, "none")
@@ -345,19 +346,19 @@ func TestErasedDeviceStaysOutOfItsSuccessorsGroup(t *testing.T) {
 	inThreePartitions(t, func(f *fixture, topics []string) {
 		ctx, service := f.t.Context(), f.registry.Devices
 		_, err := service.CreateGroup(ctx, root, records.Group{Org: ours, ID: "hall"})
-		f.must(err)
+		require.OK(t, err)
 		meter := records.Device{Org: ours, Type: "meter", ID: strings.Split(topics[2], "/")[2]}
 		_, _, err = service.CreateDevice(ctx, root, meter)
-		f.must(err)
+		require.OK(t, err)
 		f.owner = f.key(records.Application{Org: ours, Role: rbac.Owner, Limited: true, Groups: []string{"hall"}})
 		f.create("out", f.toReceiver("#"))
 		f.setPaused(true)
 		f.publish(topics[2], "1")
 		_, err = service.BeginErasure(ctx, root, ours, "meter", meter.ID)
-		f.must(err)
+		require.OK(t, err)
 		_, _, err = service.CreateDevice(ctx, root, meter)
-		f.must(err)
-		f.must(service.ChangeGroupDevices(ctx, root, ours, "hall", []records.DeviceName{{Type: "meter", ID: meter.ID}}, nil))
+		require.OK(t, err)
+		require.OK(t, service.ChangeGroupDevices(ctx, root, ours, "hall", []records.DeviceName{{Type: "meter", ID: meter.ID}}, nil))
 		f.setPaused(false)
 		f.inEach(topics[2:], "2")
 		f.has("2")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
@@ -30,14 +31,14 @@ type table struct {
 func (db table) exec(script string) {
 	db.t.Helper()
 	_, err := db.conn.Exec(db.t.Context(), script)
-	db.must(err)
+	require.OK(db.t, err)
 }
 
 // holds checks the payloads in the table, in the order of their arrival.
 func (db table) holds(want ...string) {
 	db.t.Helper()
 	var got []string
-	db.must(db.conn.QueryRow(db.t.Context(), `SELECT array_agg(payload::text ORDER BY n) FROM messages`).Scan(&got))
+	require.OK(db.t, db.conn.QueryRow(db.t.Context(), `SELECT array_agg(payload::text ORDER BY n) FROM messages`).Scan(&got))
 	if !slices.Equal(got, want) {
 		db.t.Errorf("the table has %.20q, want %.20q", got, want)
 	}
@@ -77,8 +78,8 @@ func TestIntoPostgres(t *testing.T) {
 			db := table{fixture: start(t)}
 			connect := func(database string) {
 				conn, err := pgx.Connect(t.Context(), fmt.Sprintf("host=%s port=%d user=%s dbname=%s", pg.Dir, pg.Port, pgtest.Super, database))
-				db.must(err)
-				t.Cleanup(func() { db.must(conn.Close(context.Background())) })
+				require.OK(t, err)
+				t.Cleanup(func() { require.OK(t, conn.Close(context.Background())) })
 				db.conn = conn
 			}
 			connect("postgres")
@@ -87,7 +88,7 @@ func TestIntoPostgres(t *testing.T) {
 			connect(name)
 			db.exec("SET ROLE " + pgtest.Role + "; CREATE TABLE messages (n serial, payload jsonb) " + c.ddl)
 			ca, err := os.ReadFile(pg.CAFile)
-			db.must(err)
+			require.OK(t, err)
 			db.create("out", Spec{
 				From: "site/#", To: fmt.Sprintf("postgres://localhost:%d/%s", pg.Port, name),
 				Options: destination.Options{Username: pgtest.Role, CA: string(ca)}, Password: secret.New(pgtest.Password),
@@ -171,7 +172,7 @@ func superseded(db table) {
 	db.holds(numbers(0, 5)...)
 
 	for _, paused := range []bool{true, false} {
-		db.must(db.SetPaused(db.t.Context(), db.owner, ours, "out", paused))
+		require.OK(db.t, db.SetPaused(db.t.Context(), db.owner, ours, "out", paused))
 	}
 	if s := db.await("out", idle); s.Resent != 0 || s.Dropped() != 0 {
 		db.t.Errorf("status %+v", s)
@@ -209,7 +210,7 @@ func rewound(db table) {
 
 	db.exec(goBack)
 	_, err := db.Update(db.t.Context(), db.owner, ours, "out", Change{Where: new("$ != 12"), Backlog: ApplyBacklog})
-	db.must(err)
+	require.OK(db.t, err)
 	db.await("out", undecided)
 	db.accept(true)
 	if s := deliver(13, 14); s.DroppedRewound != 8 || s.Resent != 5 {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 )
 
@@ -33,9 +34,7 @@ func TestProgram(t *testing.T) {
 		{"", `$pad("", 100000000)`, `{}`, "too much"},
 	} {
 		p, err := compile(c.where, c.transform)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		m := destination.Message{Device: "m1", Payload: []byte(c.payload)}
 		passes, err := p.run(&m)
 		got := string(m.Payload)

@@ -3,6 +3,7 @@ package route
 import (
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -12,14 +13,14 @@ import (
 func TestReplayedMessage(t *testing.T) {
 	f := start(t)
 	rights, err := f.rightsOf(t.Context(), f.owner, ours)
-	f.must(err)
+	require.OK(t, err)
 	name, err := topic.ParseName(meter1)
-	f.must(err)
+	require.OK(t, err)
 	for to, want := range map[string]delivery.Verdict{"topic:copy": delivery.Filter, "https://example.com/hook": delivery.Deliver} {
 		p, err := newPlan(Spec{From: "site/#", To: to})
-		f.must(err)
+		require.OK(t, err)
 		st := &stage{org: ours, id: "test", plan: p}
-		f.must(f.prepare(t.Context(), st, rights))
+		require.OK(t, f.prepare(t.Context(), st, rights))
 		in := delivery.InputOf(&engine.Message{Topic: name, Payload: []byte("1"), Retain: true, Replayed: true})
 		if got := st.decide(&in); got.Verdict != want {
 			t.Errorf("to %s: %v (%s), want %v", to, got.Verdict, got.Reason, want)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -14,7 +15,7 @@ import (
 func (f *fixture) transact(fn func(context.Context, *store.Tx) error) {
 	f.t.Helper()
 	ctx := store.ForAll(f.t.Context())
-	f.must(f.cfg.DB.Update(ctx, func(tx *store.Tx) error { return fn(ctx, tx) }))
+	require.OK(f.t, f.cfg.DB.Update(ctx, func(tx *store.Tx) error { return fn(ctx, tx) }))
 }
 
 // restore replaces the messages in the steps of a large organisation's restore, whose time is set last.
@@ -22,7 +23,7 @@ func (f *fixture) restore(backup engine.Snapshot) {
 	ctx := f.t.Context()
 	f.transact(func(ctx context.Context, tx *store.Tx) error { return records.BeginRestore(ctx, tx, ours) })
 	f.restores.Add(1)
-	f.must(f.engine.Import(ctx, ours, backup.Export(ctx, ours), func() error { return nil }))
+	require.OK(f.t, f.engine.Import(ctx, ours, backup.Export(ctx, ours), func() error { return nil }))
 	f.cfg.Runner.Await(ctx)
 	f.restores.Add(1)
 	f.transact(func(ctx context.Context, tx *store.Tx) error { return records.EndRestore(ctx, tx, ours) })
@@ -37,8 +38,8 @@ func restoredPartitions(db table) {
 		db.publish(name, "1")
 	}
 	backup, resume, err := db.engine.Snapshot()
-	db.must(err)
-	defer func() { db.must(backup.Close()) }()
+	require.OK(db.t, err)
+	defer func() { require.OK(db.t, backup.Close()) }()
 	resume()
 	db.setPaused(false)
 	three := db.divide(3)

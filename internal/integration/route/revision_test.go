@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
@@ -61,7 +62,7 @@ func TestEditMeetsTheBacklog(t *testing.T) {
 			for _, change := range c.changes {
 				var err error
 				announced, err = f.Effects(t.Context(), f.owner, ours, "out", change)
-				f.must(err)
+				require.OK(t, err)
 				if warnings := f.update("out", change).Warnings; !slices.Equal(warnings, announced) {
 					t.Errorf("announced %q, and then said %q", announced, warnings)
 				}
@@ -96,7 +97,7 @@ func TestEditNamesANewDestinationAndOwner(t *testing.T) {
 	f.publish(meter1, "1")
 	other := f.key(records.Application{Org: ours, Role: rbac.Owner})
 	effects, err := f.Effects(t.Context(), other, ours, "out", Change{To: new(f.receiver.URL + "/new")})
-	f.must(err)
+	require.OK(t, err)
 	if len(effects) != 2 || effects[0] != "1 waiting message will go to the new destination." || !strings.Contains(effects[1], "your rights") {
 		t.Errorf("got %q", effects)
 	}
@@ -123,7 +124,7 @@ func TestRevisionsAreBounded(t *testing.T) {
 	f.has("0")
 	f.update("out", Change{Where: new("false")})
 	stored, err := f.records(t.Context(), ours)
-	f.must(err)
+	require.OK(t, err)
 	if n := len(stored[0].Earlier); n > 2 {
 		t.Errorf("%d revisions outlast their messages", n)
 	}
@@ -143,7 +144,7 @@ func editMeetsAWriteWithQoS0(db table) {
 func layoutMeetsTheBacklog(db table) {
 	valves := &mapping.Mapping{Events: []string{"site/valve/{device}/state"}, Commands: []string{"site/valve/{device}/set"}}
 	_, err := db.registry.Devices.CreateDeviceType(db.t.Context(), root, records.DeviceType{Org: ours, ID: "valve", Mapping: valves})
-	db.must(err)
+	require.OK(db.t, err)
 	db.setPaused(true)
 	db.publish(meter1, "1")
 	db.publish("site/valve/v1/set", "2")

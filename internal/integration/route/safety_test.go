@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -75,16 +76,16 @@ func TestSecretsStaySealed(t *testing.T) {
 	f.publish(meter1, "1")
 	f.await("out", in(delivery.Retrying))
 	r, err := f.Get(ctx, f.owner, ours, "out")
-	f.must(err)
+	require.OK(t, err)
 	var row string
-	f.must(f.cfg.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
+	require.OK(t, f.cfg.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
 		var sealed []byte
 		err := tx.QueryRowContext(ctx, `SELECT body, secrets FROM route`).Scan(&row, &sealed)
 		row += string(sealed)
 		return err
 	}))
 	stored, err := f.records(ctx, ours)
-	f.must(err)
+	require.OK(t, err)
 	f.mu.Lock()
 	if all := fmt.Sprint(r, row, stored[0].detail(), f.log.String()); strings.Contains(all, "hunter") {
 		t.Errorf("a secret shows: %s", all)
@@ -97,7 +98,7 @@ func TestSecretsStaySealed(t *testing.T) {
 	_, err = f.Update(ctx, f.owner, ours, "out", Change{To: new(f.receiver.URL + "/mine")})
 	f.refused(err, errs.Invalid, "give the password again")
 	_, err = f.Update(ctx, f.owner, ours, "out", Change{To: &r.To, Where: new("true")})
-	f.must(err)
+	require.OK(t, err)
 }
 
 func TestOtherOrganisationsAndReaders(t *testing.T) {
@@ -111,7 +112,7 @@ func TestOtherOrganisationsAndReaders(t *testing.T) {
 	f.refused(err, errs.NotFound, "route")
 	auditor := f.key(records.Application{Org: ours, Role: "auditor"})
 	_, err = f.Get(ctx, auditor, ours, "out")
-	f.must(err)
+	require.OK(t, err)
 	_, _, err = f.Failed(ctx, auditor, ours, "out", 0, 10)
 	f.refused(err, errs.Denied, "event:receive")
 	f.refused(f.Delete(ctx, auditor, ours, "out"), errs.Denied, "bridge:write")
@@ -124,13 +125,13 @@ func TestLimitedToAGroup(t *testing.T) {
 	f := start(t)
 	ctx := t.Context()
 	_, err := f.registry.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "hall"})
-	f.must(err)
+	require.OK(t, err)
 	for _, id := range []string{"m1", "m2"} {
 		_, _, err := f.registry.Devices.CreateDevice(ctx, root, records.Device{Org: ours, Type: "meter", ID: id})
-		f.must(err)
+		require.OK(t, err)
 	}
 	m1 := []records.DeviceName{{Type: "meter", ID: "m1"}}
-	f.must(f.registry.Devices.ChangeGroupDevices(ctx, root, ours, "hall", m1, nil))
+	require.OK(t, f.registry.Devices.ChangeGroupDevices(ctx, root, ours, "hall", m1, nil))
 	f.create("all", Spec{From: "other", To: "topic:elsewhere"})
 	f.owner = f.key(records.Application{Org: ours, Role: rbac.Owner, Limited: true, Groups: []string{"hall"}})
 	f.create("mine", f.toReceiver("#"))
@@ -143,7 +144,7 @@ func TestLimitedToAGroup(t *testing.T) {
 	f.publish("site/yard/m2/data", "2")
 	f.publish("no/device", "3")
 	f.await("mine", idle)
-	f.must(f.registry.Devices.ChangeGroupDevices(ctx, root, ours, "hall", nil, m1))
+	require.OK(t, f.registry.Devices.ChangeGroupDevices(ctx, root, ours, "hall", nil, m1))
 	f.publish(meter1, "4")
 	f.await("mine", idle)
 	f.has("1")
@@ -158,10 +159,10 @@ func TestRevokedOwner(t *testing.T) {
 	ctx := t.Context()
 	f.create("out", f.toReceiver("site/#"))
 	_, err := f.registry.Locks.CreateLock(ctx, root, records.Lock{Org: ours, Kind: records.LockAddress, Target: "192.0.2.0/24", Reason: "a scanner"})
-	f.must(err)
+	require.OK(t, err)
 	f.publish(meter1, "1")
 	f.await("out", idle) // a route has no address that could be locked
-	f.must(f.registry.Applications.DeleteApplication(ctx, root, ours, f.owner.Principal.ID))
+	require.OK(t, f.registry.Applications.DeleteApplication(ctx, root, ours, f.owner.Principal.ID))
 	f.publish(meter1, "2")
 	f.await("out", in(delivery.Denied))
 	f.await("out", func(s delivery.Status) bool { return !s.ErrorTime.IsZero() }) // its worker has noticed too
@@ -170,7 +171,7 @@ func TestRevokedOwner(t *testing.T) {
 	heir := f.key(records.Application{Org: ours, Role: rbac.Owner})
 	heir.Address = "127.0.0.1"
 	_, err = f.Update(ctx, heir, ours, "out", Change{})
-	f.must(err)
+	require.OK(t, err)
 	f.await("out", idle)
 	f.has("1", "2")
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -41,8 +42,8 @@ func TestAdministratorChangesTheDatabase(t *testing.T) {
 			db := table{fixture: start(t)}
 			for _, database := range []string{"postgres", name} {
 				conn, err := pgx.Connect(t.Context(), fmt.Sprintf("host=%s port=%d user=%s dbname=%s", pg.Dir, pg.Port, pgtest.Super, database))
-				db.must(err)
-				t.Cleanup(func() { db.must(conn.Close(context.Background())) })
+				require.OK(t, err)
+				t.Cleanup(func() { require.OK(t, conn.Close(context.Background())) })
 				db.conn = conn
 				if database != name {
 					db.exec(fmt.Sprintf("DROP DATABASE IF EXISTS %q WITH (FORCE)", name))
@@ -51,7 +52,7 @@ func TestAdministratorChangesTheDatabase(t *testing.T) {
 			}
 			db.exec("SET ROLE " + pgtest.Role)
 			ca, err := os.ReadFile(pg.CAFile)
-			db.must(err)
+			require.OK(t, err)
 			db.create("out", Spec{
 				From: "site/#", To: fmt.Sprintf("postgres://localhost:%d/%s", pg.Port, name),
 				Options: destination.Options{Username: pgtest.Role, CA: string(ca)}, Password: secret.New(pgtest.Password),
@@ -64,7 +65,7 @@ func TestAdministratorChangesTheDatabase(t *testing.T) {
 
 func (db table) value(query string) (text string) {
 	db.t.Helper()
-	db.must(db.conn.QueryRow(db.t.Context(), "SELECT COALESCE(("+query+")::text, '')").Scan(&text))
+	require.OK(db.t, db.conn.QueryRow(db.t.Context(), "SELECT COALESCE(("+query+")::text, '')").Scan(&text))
 	return text
 }
 
@@ -105,7 +106,7 @@ func (db table) asks(reason string, commands ...string) {
 
 func (db table) accept(resend bool) {
 	db.t.Helper()
-	db.must(db.Accept(db.t.Context(), db.owner, ours, "out", resend))
+	require.OK(db.t, db.Accept(db.t.Context(), db.owner, ours, "out", resend))
 }
 
 func (db table) restart() {
@@ -207,10 +208,10 @@ func droppedTable(db table) {
 	db.hasOnce("messages", 10, 11)
 
 	stored, err := db.records(db.t.Context(), ours)
-	db.must(err)
+	require.OK(db.t, err)
 	p, err := db.planOf(db.t.Context(), stored[0])
-	db.must(err)
-	db.must(db.Delete(db.t.Context(), db.owner, ours, "out"))
+	require.OK(db.t, err)
+	require.OK(db.t, db.Delete(db.t.Context(), db.owner, ours, "out"))
 	db.cfg.Runner.Await(db.t.Context())
 	left, err := store.Value[int](store.ForAll(db.t.Context()), db.cfg.DB, `SELECT COUNT(*) FROM route_table`)
 	if err != nil || left != 0 {
@@ -407,7 +408,7 @@ func positionGoneAfterALostAnswer(db table) {
 
 func (f *fixture) keyOfRoute() delivery.Key {
 	stored, err := f.records(f.t.Context(), ours)
-	f.must(err)
+	require.OK(f.t, err)
 	return stored[0].key
 }
 
@@ -417,7 +418,7 @@ func secondLoss(db table) {
 	db.publish(meter1, "10")
 	db.asks("column device", "accept out")
 	db.exec(`ALTER TABLE messages DROP topic`)
-	db.must(db.cfg.Runner.Accept(db.t.Context(), db.keyOfRoute(), delivery.Acceptance{Parts: []string{"column device"}}))
+	require.OK(db.t, db.cfg.Runner.Accept(db.t.Context(), db.keyOfRoute(), delivery.Acceptance{Parts: []string{"column device"}}))
 	db.await("out", func(s delivery.Status) bool { return slices.Equal(s.Changed, []string{"column topic"}) })
 	db.accept(false)
 	db.hasOnce("messages", 0, 11)

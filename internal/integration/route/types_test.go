@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/mqtt/eventschema"
@@ -17,7 +18,7 @@ func TestPublishedEventsAreValidated(t *testing.T) {
 	f := start(t)
 	setSchema := func(refuse bool) {
 		schema := &eventschema.Definition{Text: `{"type": "number"}`, Refuse: refuse}
-		f.must(f.registry.Devices.SetEventSchema(t.Context(), root, ours, "meter", schema))
+		require.OK(t, f.registry.Devices.SetEventSchema(t.Context(), root, ours, "meter", schema))
 	}
 	misspelt := &eventschema.Definition{Text: "{}", Events: []string{"data", "dta"}}
 	f.refused(f.registry.Devices.SetEventSchema(t.Context(), root, ours, "meter", misspelt), errs.Invalid, `an event "dta"`)
@@ -53,7 +54,7 @@ func TestReadingsFollowTheType(t *testing.T) {
 		"valve":  {Events: []string{"valves/{device}/data"}, Presence: []string{"valves/{device}/status"}},
 	} {
 		_, err := f.registry.Devices.CreateDeviceType(t.Context(), root, records.DeviceType{Org: ours, ID: id, Mapping: m})
-		f.must(err)
+		require.OK(t, err)
 	}
 	const uplink = `{"deviceInfo": {"devEui": "0101010101010101"}, "devAddr": "00189440", "object": {"moisture": 31}}`
 	for _, c := range []struct {
@@ -72,7 +73,7 @@ func TestReadingsFollowTheType(t *testing.T) {
 	} {
 		spec := Spec{From: "#", To: "influxdb://localhost/plant"}
 		trials, err := f.Preview(t.Context(), f.owner, ours, spec, &Sample{Topic: c.topic, Payload: []byte(c.payload)})
-		f.must(err)
+		require.OK(t, err)
 		got := trials[0]
 		var readings []string
 		for _, v := range got.Message.Readings {

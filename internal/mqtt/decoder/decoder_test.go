@@ -10,16 +10,10 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
-func file(name string) string  { return string(must(os.ReadFile("testdata/" + name))) }
+func file(name string) string  { return string(require.Value(os.ReadFile("testdata/" + name))) }
 func setIn(name string) string { return base64.StdEncoding.EncodeToString([]byte(file(name))) }
 
 func source(text string) Definition {
@@ -34,7 +28,7 @@ func tracker() Definition {
 // decodes checks the result for a payload: want is the JSON, or else a part of the reason.
 func decodes(t *testing.T, def Definition, preset, payload, want string) {
 	t.Helper()
-	got, err := must(New(def)).Decode([]byte(payload), preset)
+	got, err := require.Value(New(def)).Decode([]byte(payload), preset)
 	if err == nil && string(got) != want || err != nil && !strings.Contains(errs.Message(err), want) {
 		t.Errorf("%.40q gives %.400s, %v; want %s", payload, got, err, want)
 	}
@@ -82,7 +76,7 @@ func TestUnsentTimeIsLeftOut(t *testing.T) {
 
 func TestTrialNamesMissingField(t *testing.T) {
 	t.Parallel()
-	d := must(New(Definition{Layout: "n:u8", Field: "data", Encoding: Hex}))
+	d := require.Value(New(Definition{Layout: "n:u8", Field: "data", Encoding: Hex}))
 	got, err := d.Try([]byte(`{"Data":"07"}`), "", 0)
 	if err == nil || !strings.Contains(err.Error(), "the field data") {
 		t.Errorf("got %s, %v", got, err)
@@ -138,7 +132,7 @@ var layoutCases = [][3]string{
 func TestLayouts(t *testing.T) {
 	t.Parallel()
 	for _, c := range layoutCases {
-		decodes(t, Definition{Layout: c[0]}, "", string(must(parseHex(c[1]))), c[2])
+		decodes(t, Definition{Layout: c[0]}, "", string(require.Value(parseHex(c[1]))), c[2])
 	}
 }
 
@@ -159,7 +153,7 @@ func TestEnvelopes(t *testing.T) {
 	decodes(t, ports, "things-stack", `{"uplink_message":{"f_port":1,"frm_payload":"Bw=="}}`,
 		`{"uplink_message":{"decoded_payload":{"a":7},"f_port":1,"frm_payload":"Bw=="}}`)
 	for _, preset := range []string{"", "tasmota"} {
-		if must(New(ports)).CheckPreset(preset) == nil {
+		if require.Value(New(ports)).CheckPreset(preset) == nil {
 			t.Errorf("ports are accepted with the preset %q", preset)
 		}
 	}
@@ -218,7 +212,7 @@ func yieldsJSON(t *testing.T, def Definition, preset string, payload []byte) {
 
 func FuzzLayout(f *testing.F) {
 	for _, c := range layoutCases {
-		f.Add(c[0], must(parseHex(c[1])))
+		f.Add(c[0], require.Value(parseHex(c[1])))
 	}
 	f.Add("port 1 => a:u8", []byte(`{"data":"0700","fPort":1}`))
 	f.Fuzz(func(t *testing.T, text string, payload []byte) {
@@ -229,7 +223,7 @@ func FuzzLayout(f *testing.F) {
 }
 
 func FuzzProtobuf(f *testing.F) {
-	d := must(New(tracker()))
+	d := require.Value(New(tracker()))
 	f.Add([]byte(file("full.bin")))
 	f.Add([]byte(file("details.bin")))
 	f.Fuzz(func(t *testing.T, payload []byte) { yieldsJSON(t, d.Definition, "", payload) })

@@ -3,10 +3,12 @@ package decoder
 import (
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestCodecsResultIsKept(t *testing.T) {
-	d := must(New(Definition{Layout: "port 2 => celsius:i8, volts:u8; port 3 => level:u32be; else => skip"}))
+	d := require.Value(New(Definition{Layout: "port 2 => celsius:i8, volts:u8; port 3 => level:u32be; else => skip"}))
 	for uplink, want := range map[string]string{
 		`"fPort":40,"object":{"ppm":600}`:             `"object":{"ppm":600}`,
 		`"fPort":2,"object":{"ppm":600}`:              `"object":{"ppm":600}`,
@@ -31,8 +33,8 @@ func TestCodecsResultIsKept(t *testing.T) {
 }
 
 func TestDeclaredTexts(t *testing.T) {
-	layout := must(New(Definition{Layout: "firmware:text4, code:hex1, x:f32be"}))
-	schema := must(New(Definition{Message: "M", Files: map[string]string{"m.proto": `edition = "2023"; import "google/protobuf/cpp_features.proto";
+	layout := require.Value(New(Definition{Layout: "firmware:text4, code:hex1, x:f32be"}))
+	schema := require.Value(New(Definition{Message: "M", Files: map[string]string{"m.proto": `edition = "2023"; import "google/protobuf/cpp_features.proto";
 		message M { string firmware = 1; repeated Part parts = 2; map<string, string> tags = 3; float x = 4; message Part { string code = 1; } }`}}))
 	if !layout.IsText("firmware") || !layout.IsText("code") || layout.IsText("x") || layout.IsText("rssi") {
 		t.Error("the layout's texts are wrong")

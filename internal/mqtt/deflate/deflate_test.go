@@ -10,6 +10,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -78,9 +79,7 @@ func TestRoundTrip(t *testing.T) {
 func inflateTwice(t *testing.T, u *Unpacker, envelope, dictionary []byte) []byte {
 	t.Helper()
 	run, err := io.ReadAll(flate.NewReaderDict(bytes.NewReader(envelope[len(envelopeHeader):]), dictionary))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	rest := run
 	err = u.Unpack(envelope, mqtt.MaxPacketSize, func(h mqtt.Header, body []byte) error {
 		if !bytes.HasSuffix(rest[:h.Size()], body) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
@@ -18,9 +19,7 @@ const thermometer = `{"$id": "https://example.com/t", "type": "object", "require
 
 func TestReasons(t *testing.T) {
 	s, err := compile(thermometer)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	for payload, want := range map[string]string{
 		`{"celsius": 21.3, "log": [1.0]}`:   "",
 		`{}`:                                "it lacks celsius",
@@ -53,9 +52,7 @@ func TestWorkIsBounded(t *testing.T) {
 		{`{"pattern": "(a|b){1000}c"}`, `"` + strings.Repeat("a", 200_000) + `"`, "too long for the patterns"},
 	} {
 		s, err := compile(c.schema)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		if got := findProblem(s, []byte(c.payload)); !strings.Contains(got, c.want) {
 			t.Errorf("%.40s: got %q, want %q", c.schema, got, c.want)
 		}
@@ -97,9 +94,7 @@ func TestSetFindsEvents(t *testing.T) {
 		"pump":  {Events: []string{"pumps/{device}/{event}"}},
 		"other": {Events: []string{"other/{device}"}},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	types := map[string]Definition{"meter": {Text: thermometer}, "pump": {Text: thermometer, Events: []string{"status"}}}
 	for table, cases := range map[*mapping.Table]map[string]string{
 		own: {
@@ -112,14 +107,10 @@ func TestSetFindsEvents(t *testing.T) {
 		},
 	} {
 		set, err := NewSet(NewSpec(types, table))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		for text, want := range cases {
 			name, err := topic.ParseName(text)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.OK(t, err)
 			schema := set.For(name)
 			if schema == nil && want != "" || schema != nil && (schema.Type != want || !errors.Is(schema.Validate(nil), ErrInvalid)) {
 				t.Errorf("%s has %+v, want the schema of %q", text, schema, want)

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
@@ -27,13 +28,9 @@ func TestAWSTemplatesThatAreRefused(t *testing.T) {
 func TestIngestWithoutATemplate(t *testing.T) {
 	t.Parallel()
 	table, err := NewTable(map[string]*Mapping{"meter": {AWSShadow: true}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	name, err := topic.ParseName("$aws/rules/store/m1")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	miss, ok := table.NearMiss(name)
 	if !ok || !strings.Contains(table.Advice(miss, name), "not recorded") || !table.AWS().Ingest[0].Match(name) {
 		t.Errorf("the near miss is %+v, and %+v is served", miss, table.AWS())

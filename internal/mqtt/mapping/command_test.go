@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
@@ -19,9 +20,7 @@ func TestCommandTopic(t *testing.T) {
 		{"data/{device}/{command}", "m1", "now", ""}, // that is the topic of its events
 	} {
 		table, err := NewTable(map[string]*Mapping{"meter": {Events: []string{"data/{device}/now"}, Commands: strings.Fields(c.templates)}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		var got topic.Name
 		if all := table.CommandTopics("meter", c.device, c.command); len(all) > 0 {
 			got = all[0].Name
@@ -42,13 +41,9 @@ func TestReplies(t *testing.T) {
 	}
 	m.Replies = []string{"stat/{device}/RESULT"}
 	table, err := NewTable(map[string]*Mapping{"plug": &m})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	name, err := topic.ParseName("stat/p1/RESULT")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	_, isEvent := table.Event(name)
 	reply, isReply := table.Reply(name)
 	if !isEvent || !isReply || reply.Device != "p1" || table.ReplyTopic("plug", "p1", "POWER") != name {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
@@ -31,9 +32,7 @@ func checkedTable(types map[string]*Mapping) (*Table, error) {
 func name(t *testing.T, text string) topic.Name {
 	t.Helper()
 	n, err := topic.ParseName(text)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	return n
 }
 
@@ -59,9 +58,7 @@ func TestMatch(t *testing.T) {
 		{"z/{device...}", "z/Living room/lamp", Match{Device: "Living room/lamp"}},
 	} {
 		table, err := checkedTable(map[string]*Mapping{"t": events(c.template)})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		if c.want != (Match{}) {
 			c.want.Type, c.want.Role = "t", Events
 		}
@@ -80,9 +77,7 @@ func TestTheMoreSpecificRoleWins(t *testing.T) {
 		"b": events("t/{device}"),
 		"c": {Events: []string{"site/+/{device}/data"}, Commands: []string{"site/cmd/{device}/{command}"}, Confine: true},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	for text, want := range map[string]string{
 		"s/m1/power": "a events", "s/m1/status": "a presence", "s/m1/set/on": "a commands",
 		"s/bridge/status": "a ignore", "t/m1": "b events", "t/m1/log": "a ignore",

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
@@ -21,17 +22,11 @@ func TestNearMisses(t *testing.T) {
 		{"tasmota", "site/meter/data", ""},
 	} {
 		m, err := Mapping{Preset: c.preset}.WithPreset()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		table, err := NewTable(map[string]*Mapping{"t": &m})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		name, err := topic.ParseName(c.topic)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		advice := ""
 		if miss, ok := table.NearMiss(name); ok {
 			advice = table.Advice(miss, name)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
@@ -26,9 +27,7 @@ func allPresets(t *testing.T, change func(*Mapping)) *Table {
 	}
 	types[Hemtjanst] = OfHome("abc123")
 	table, err := NewTable(types)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	for typ := range types {
 		if err := table.Check(typ); err != nil {
 			t.Errorf("%s: %v", typ, err)

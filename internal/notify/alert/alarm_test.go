@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
@@ -28,12 +29,12 @@ func warm(id string) AlarmNotice {
 func (w *world) raiseAlarm(t *testing.T, n AlarmNotice) (notified bool) {
 	t.Helper()
 	all, err := w.Recipients(t.Context(), w.org)
-	must(t, err)
-	must(t, w.DB.Update(store.ForOrg(t.Context(), string(w.org)), func(tx *store.Tx) (err error) {
-		must(t, w.AlarmRaised(t.Context(), tx, w.org, High, n))
+	require.OK(t, err)
+	require.OK(t, w.DB.Update(store.ForOrg(t.Context(), string(w.org)), func(tx *store.Tx) (err error) {
+		require.OK(t, w.AlarmRaised(t.Context(), tx, w.org, High, n))
 		for _, c := range all {
 			notified, err = w.TellAlarm(t.Context(), tx, &c.Contact, High, n, false)
-			must(t, err)
+			require.OK(t, err)
 		}
 		return nil
 	}))
@@ -42,9 +43,9 @@ func (w *world) raiseAlarm(t *testing.T, n AlarmNotice) (notified bool) {
 
 func (w *world) clearAlarm(t *testing.T, n AlarmNotice, notified bool) {
 	t.Helper()
-	must(t, w.DB.Update(store.ForOrg(t.Context(), string(w.org)), func(tx *store.Tx) error {
+	require.OK(t, w.DB.Update(store.ForOrg(t.Context(), string(w.org)), func(tx *store.Tx) error {
 		told, err := store.Column[string](t.Context(), tx, `SELECT id FROM contact WHERE org = $1 AND $2`, w.org, notified)
-		must(t, err)
+		require.OK(t, err)
 		return w.AlarmCleared(t.Context(), tx, w.org, High, n, told)
 	}))
 }
@@ -54,7 +55,7 @@ func payloads(t *testing.T, r *receiver) []payload {
 	got, _ := r.messages()
 	all := make([]payload, len(got))
 	for i, m := range got {
-		must(t, json.Unmarshal([]byte(m.body), &all[i]))
+		require.OK(t, json.Unmarshal([]byte(m.body), &all[i]))
 	}
 	return all
 }
@@ -73,9 +74,9 @@ func TestAlarmNotifications(t *testing.T) {
 	r := receive(t)
 	w := newWorld(t, r.roots)
 	mails, ann := w.withMail(t, rbac.Owner)
-	must(t, w.Choose(t.Context(), ann, Choice{Org: w.org, Severity: Low, Often: Now}))
+	require.OK(t, w.Choose(t.Context(), ann, Choice{Org: w.org, Severity: Low, Often: Now}))
 	_, err := w.SetEmails(t.Context(), w.admin, w.org, []string{"desk@example.com"})
-	must(t, err)
+	require.OK(t, err)
 	w.hook(t, r.URL)
 	n := warm("abc")
 	w.raiseAlarm(t, n)
@@ -146,7 +147,7 @@ func TestFollowUpsAndTheHourlyLimit(t *testing.T) {
 		w.clearAlarm(t, n, notified)
 	}
 	all, err := w.Deliveries(t.Context(), w.admin, w.org, h.ID, "", 1000)
-	must(t, err)
+	require.OK(t, err)
 	if len(all) != 2*maxHighPerHour {
 		t.Errorf("%d deliveries", len(all))
 	}
@@ -156,13 +157,13 @@ func TestFloodHoldsBackNoUrgentAlarm(t *testing.T) {
 	w := newWorld(t, nil)
 	h, _ := w.hook(t, "https://127.0.0.1:1/")
 	for i := range maxPerHour + 5 {
-		must(t, w.Raise(t.Context(), Alert{Org: w.org, Rule: "history.input", Subject: fmt.Sprint(i)}))
+		require.OK(t, w.Raise(t.Context(), Alert{Org: w.org, Rule: "history.input", Subject: fmt.Sprint(i)}))
 	}
 	if !w.raiseAlarm(t, warm("fire")) {
 		t.Error("a high alarm is not sent")
 	}
 	all, err := w.Deliveries(t.Context(), w.admin, w.org, h.ID, "", 1000)
-	must(t, err)
+	require.OK(t, err)
 	told := slices.DeleteFunc(slices.Clone(all), func(d Delivery) bool { return !strings.Contains(d.body, "alert.unsent") })
 	if len(all) != maxPerHour+2 || len(told) != 1 {
 		t.Errorf("%d deliveries, of which %d say that others are held back", len(all), len(told))
@@ -181,7 +182,7 @@ func TestSkipCleared(t *testing.T) {
 			t.Errorf("%d deliveries, want %d", got, want)
 		}
 		_, err := w.UpdateWebhook(t.Context(), w.admin, w.org, "old", WebhookChange{SkipCleared: new(false)})
-		must(t, err)
+		require.OK(t, err)
 	}
 }
 
@@ -195,10 +196,10 @@ func TestAlarmReadingsAreWithheld(t *testing.T) {
 			by, role = w.key(t, rbac.AlertRead, rbac.AlertWrite), "auditor"
 		}
 		mails, ann := w.withMail(t, role)
-		must(t, w.Choose(t.Context(), ann, Choice{Org: w.org, Severity: Low, Often: Now}))
+		require.OK(t, w.Choose(t.Context(), ann, Choice{Org: w.org, Severity: Low, Often: Now}))
 		for _, format := range []string{Standard, "slack", "teams", "discord", "ntfy"} {
 			_, _, err := w.CreateWebhook(t.Context(), by, Contact{Org: w.org, Name: format, URL: r.URL + "/x", Format: format})
-			must(t, err)
+			require.OK(t, err)
 		}
 		number, text := warm("a"), warm("b")
 		number.Value = "7731"
@@ -218,7 +219,7 @@ func TestAlarmReadingsAreWithheld(t *testing.T) {
 			seen = append(seen, l.Subject, l.Text, l.HTML)
 		}
 		alerts, err := w.Alerts(t.Context(), by, w.org, "", "", 10)
-		must(t, err)
+		require.OK(t, err)
 		for _, a := range alerts {
 			seen = append(seen, a.Summary)
 		}
@@ -239,17 +240,17 @@ func TestURLStaysSecret(t *testing.T) {
 	r := receive(t)
 	w, ctx := newWorld(t, r.roots), t.Context()
 	_, err := audit.Open(ctx, w.DB, w.Ring)
-	must(t, err)
+	require.OK(t, err)
 	var log bytes.Buffer
 	w.Log = slog.New(slog.NewTextHandler(&log, nil))
 	h, _, err := w.CreateWebhook(ctx, w.admin, Contact{Org: w.org, Name: "chat", URL: r.URL + "/" + token, Format: "ntfy"})
-	must(t, err)
+	require.OK(t, err)
 	change := func(c WebhookChange) error {
 		h, err = w.UpdateWebhook(ctx, w.admin, w.org, h.ID, c)
 		return err
 	}
-	must(t, change(WebhookChange{URL: new(h.URL), Format: new("slack")})) // as it was shown
-	must(t, change(WebhookChange{Format: new(Standard)}))
+	require.OK(t, change(WebhookChange{URL: new(h.URL), Format: new("slack")})) // as it was shown
+	require.OK(t, change(WebhookChange{Format: new(Standard)}))
 	_, _, err = w.CreateWebhook(ctx, w.admin, Contact{Org: w.org, Name: "copy", URL: h.URL})
 	wantCode(t, err, errs.Invalid)
 	address, err := w.address(ctx, h)
@@ -264,10 +265,8 @@ func TestURLStaysSecret(t *testing.T) {
 		t.Fatalf("log: %s", &log)
 	}
 	var stored []string
-	if err := sealed.Unseal(t.Context(), w.DB); err != nil {
-		t.Fatal(err)
-	}
-	must(t, w.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
+	require.OK(t, sealed.Unseal(t.Context(), w.DB))
+	require.OK(t, w.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
 		stored, err = store.Column[string](ctx, tx, `SELECT url || sealed_url FROM contact UNION ALL SELECT record FROM audit_event UNION ALL SELECT last_error FROM alert_delivery`)
 		return err
 	}))
@@ -282,7 +281,7 @@ func TestChatWebhookThatIsGone(t *testing.T) {
 	r := receive(t)
 	w := newWorld(t, r.roots)
 	h, _, err := w.CreateWebhook(t.Context(), w.admin, Contact{Org: w.org, Name: "chat", URL: r.URL + "/x", Format: "discord"})
-	must(t, err)
+	require.OK(t, err)
 	r.set(410)
 	w.raiseAlarm(t, warm("abc"))
 	w.deliverAll(t)
@@ -301,7 +300,7 @@ func TestMailWarning(t *testing.T) {
 	} {
 		w.exec(t, `UPDATE person SET `+step.set+` WHERE id = 'ann'`)
 		all, err := w.Choices(t.Context(), ann)
-		must(t, err)
+		require.OK(t, err)
 		if got := all[0].Warning; !strings.Contains(got, step.want) || (got == "") != (step.want == "") {
 			t.Errorf("%s: %q", step.set, got)
 		}

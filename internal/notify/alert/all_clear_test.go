@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -23,7 +24,7 @@ func (w *world) wantNews(t *testing.T, h Contact, want string) {
 	var got []string
 	for _, d := range slices.Backward(w.deliveries(t, h.ID)) {
 		p, err := w.readPayload(d.body, 0)
-		must(t, err)
+		require.OK(t, err)
 		if d.State == Delivered {
 			got = append(got, strings.TrimPrefix(p.Type, "alert."))
 		}
@@ -38,25 +39,25 @@ func TestAllClearGoesToWhoWasTold(t *testing.T) {
 	r, ctx := receive(t), t.Context()
 	w := newWorld(t, r.roots)
 	box, ann := w.withMail(t, "auditor")
-	must(t, w.Choose(ctx, ann, Choice{Org: w.org, Severity: Low, Often: Now}))
+	require.OK(t, w.Choose(ctx, ann, Choice{Org: w.org, Severity: Low, Often: Now}))
 	_, err := w.SetEmails(ctx, w.admin, w.org, []string{"ops@example.com"})
-	must(t, err)
+	require.OK(t, err)
 	skipping, _ := w.hook(t, r.URL)
 	released, _ := w.hook(t, r.URL)
 	optedIn, _ := w.hook(t, r.URL)
 	w.exec(t, `UPDATE contact SET alarms_only = TRUE`)
 	for id, skip := range map[string]bool{skipping.ID: true, optedIn.ID: false} {
 		_, err = w.UpdateWebhook(ctx, w.admin, w.org, id, WebhookChange{SkipCleared: &skip})
-		must(t, err)
+		require.OK(t, err)
 	}
-	must(t, w.Raise(ctx, w.failing()))
+	require.OK(t, w.Raise(ctx, w.failing()))
 	w.move(2 * Window)
-	must(t, w.Raise(ctx, w.failing())) // a reminder
+	require.OK(t, w.Raise(ctx, w.failing())) // a reminder
 	w.wantNews(t, optedIn, "opened opened")
 	late, _ := w.hook(t, r.URL)
-	must(t, New(w.Config).ResolveRule(ctx, "route.failing")) // as another leader would
+	require.OK(t, New(w.Config).ResolveRule(ctx, "route.failing")) // as another leader would
 	w.exec(t, `UPDATE alert SET state = 'open' WHERE first_at = (SELECT MAX(first_at) FROM alert)`)
-	must(t, w.Resolve(ctx, w.failing()))
+	require.OK(t, w.Resolve(ctx, w.failing()))
 
 	w.wantNews(t, optedIn, "opened opened resolved resolved")
 	w.wantNews(t, skipping, "opened opened")
@@ -76,17 +77,17 @@ func TestFlappingCondition(t *testing.T) {
 	w := newWorld(t, r.roots)
 	h, _ := w.hook(t, r.URL)
 	for range 10 {
-		must(t, w.Raise(ctx, w.failing()))
+		require.OK(t, w.Raise(ctx, w.failing()))
 		w.deliver(t)
 		w.move(10 * time.Minute)
-		must(t, w.Resolve(ctx, w.failing()))
+		require.OK(t, w.Resolve(ctx, w.failing()))
 		w.deliver(t)
 		w.move(10 * time.Minute)
 	}
 	w.wantNews(t, h, "opened resolved opened")
 	w.move(flapHold)
 	w.wantNews(t, h, "opened resolved opened resolved")
-	must(t, w.Raise(ctx, w.failing()))
+	require.OK(t, w.Raise(ctx, w.failing()))
 	w.wantNews(t, h, "opened resolved opened resolved opened")
 }
 
@@ -94,7 +95,7 @@ func TestNoFalseAllClear(t *testing.T) {
 	r, ctx := receive(t), t.Context()
 	w := newWorld(t, r.roots)
 	h, _ := w.hook(t, r.URL)
-	must(t, w.Raise(ctx, w.failing()))
+	require.OK(t, w.Raise(ctx, w.failing()))
 	cannotTell := func(context.Context, Alert) (bool, error) { return false, errors.New("no leader") }
 	if w.Recheck(ctx, cannotTell, "route.failing") == nil {
 		t.Error("the check's error is lost")
@@ -103,10 +104,10 @@ func TestNoFalseAllClear(t *testing.T) {
 		w.move(time.Second)
 		return false, w.Raise(ctx, w.failing())
 	}
-	must(t, w.Recheck(ctx, returnsMeanwhile, "route.failing"))
-	must(t, w.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error { return w.Replace(ctx, tx, w.failing()) }))
+	require.OK(t, w.Recheck(ctx, returnsMeanwhile, "route.failing"))
+	require.OK(t, w.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error { return w.Replace(ctx, tx, w.failing()) }))
 	event := Alert{Org: w.org, Rule: "queue.dropped", Subject: "a"}
-	must(t, w.Raise(ctx, event))
-	must(t, w.Resolve(ctx, event))
+	require.OK(t, w.Raise(ctx, event))
+	require.OK(t, w.Resolve(ctx, event))
 	w.wantNews(t, h, "opened opened opened")
 }

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/notify/chat/chattest"
@@ -29,7 +30,7 @@ func (w *world) contact(t *testing.T, c Contact) *Recipient {
 	t.Helper()
 	c.Org, c.Name, c.Gets = w.org, cmp.Or(c.Name, "c"), GetsAll
 	r, _, err := w.CreateContact(t.Context(), w.admin, c)
-	must(t, err)
+	require.OK(t, err)
 	return r
 }
 
@@ -59,16 +60,16 @@ func TestAddressIsConfirmedFirst(t *testing.T) {
 	}
 	confirm := path.Base(want(1).Path("/confirm-contact/"))
 	wantCode(t, w.Confirm(ctx, w.newOrg(t), c.ID, confirm, ""), errs.Denied)
-	must(t, w.Confirm(ctx, w.org, c.ID, confirm, ""))
+	require.OK(t, w.Confirm(ctx, w.org, c.ID, confirm, ""))
 	unsubscribe := path.Base(want(3).Path("/unsubscribe/"))
 	_, err := w.SetEmails(ctx, w.admin, w.org, []string{"cook@example.com"}) // one link ends both
-	must(t, err)
-	must(t, w.Unsubscribe(ctx, w.org, c.ID, unsubscribe, ""))
+	require.OK(t, err)
+	require.OK(t, w.Unsubscribe(ctx, w.org, c.ID, unsubscribe, ""))
 	wantCode(t, w.Confirm(ctx, w.org, c.ID, unsubscribe, ""), errs.Denied)
 	want(3)
 
 	c, err = w.UpdateContact(ctx, w.admin, w.org, "c", func(c *Contact) { c.Address = "stranger@example.com" })
-	must(t, err)
+	require.OK(t, err)
 	wantCode(t, w.Confirm(ctx, w.org, c.ID, confirm, ""), errs.Denied)
 	for range maxRequestsToAddress {
 		_, err = w.TestContact(ctx, w.admin, w.org, "c")
@@ -85,10 +86,10 @@ func TestOldAddressesBecomeContacts(t *testing.T) {
 	w.exec(t, `INSERT INTO alert_setting (org, emails, withheld) VALUES ('`+string(w.org)+`', '["b@example.com", "a@example.com"]', 'event:receive')`)
 	w.exec(t, `INSERT INTO alert_delivery (org, id, kind, target, alert, body, state, attempts, next_at, created_at)
 		VALUES ('`+string(w.org)+`', '0', 'mail', 'a@example.com', 'x', '{"type": "alert.opened"}', 'waiting', 0, 1, 1)`)
-	must(t, MoveOldAddresses(ctx, w.DB))
-	must(t, MoveOldAddresses(ctx, w.DB))
+	require.OK(t, MoveOldAddresses(ctx, w.DB))
+	require.OK(t, MoveOldAddresses(ctx, w.DB))
 	list, err := w.Emails(ctx, w.admin, w.org)
-	must(t, err)
+	require.OK(t, err)
 	w.raiseTwo(t, "device:a")
 	got := len(mails.All("a@example.com"))
 	if !slices.Equal(list.Addresses, []string{"b@example.com", "a@example.com"}) || !list.Withheld.Has(rbac.EventReceive) || got != 3 {
@@ -136,16 +137,16 @@ func TestTelegram(t *testing.T) {
 		w.move(time.Hour)
 	}
 	c, err := w.Contact(ctx, w.admin, w.org, "c")
-	must(t, err)
+	require.OK(t, err)
 	alerts, err := w.Alerts(ctx, w.admin, w.org, "", "", 1)
-	must(t, err)
+	require.OK(t, err)
 	if !strings.Contains(c.Warning, chattest.Supergroup) || alerts[0].Rule != "contact.failed" {
 		t.Errorf("%q, %+v", c.Warning, alerts)
 	}
 	_, err = w.UpdateContact(ctx, w.admin, w.org, "c", func(c *Contact) { c.URL = url + "/mine" })
 	wantCode(t, err, errs.Invalid)
 	_, err = w.UpdateContact(ctx, w.admin, w.org, "c", func(c *Contact) { c.Address = chattest.Supergroup })
-	must(t, err)
+	require.OK(t, err)
 	telegram.RateLimit(1)
 	for want := range 2 {
 		w.deliverAll(t)
@@ -155,7 +156,7 @@ func TestTelegram(t *testing.T) {
 		w.move(3 * time.Hour)
 	}
 	stored, err := store.Value[string](store.ForAll(ctx), w.DB, `SELECT url || address || service || options FROM contact`)
-	must(t, err)
+	require.OK(t, err)
 	if all := fmt.Sprint(stored, &log, c.auditDetail(), c.Token.Reveal()); strings.Contains(all, chattest.TelegramToken) {
 		t.Errorf("the token is in %s", all)
 	}

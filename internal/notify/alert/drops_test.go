@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -20,10 +21,10 @@ func (w *world) drop(client, topic string) {
 // endMinute raises what is due, and returns all alerts, the latest first.
 func (w *world) endMinute(t *testing.T) []Alert {
 	t.Helper()
-	must(t, w.raiseDrops(t.Context(), true))
+	require.OK(t, w.raiseDrops(t.Context(), true))
 	w.move(time.Minute)
 	all, err := w.Alerts(t.Context(), w.admin, w.org, "", "", 100)
-	must(t, err)
+	require.OK(t, err)
 	return all
 }
 
@@ -75,7 +76,7 @@ func TestErasureFindsADeviceInADroppedTopic(t *testing.T) {
 	w.drop("other", "site/m11/data")
 	w.endMinute(t)
 	ctx := store.ForOrg(t.Context(), string(w.org))
-	must(t, w.DB.Update(ctx, func(tx *store.Tx) error {
+	require.OK(t, w.DB.Update(ctx, func(tx *store.Tx) error {
 		gone := records.Tombstone{Source: "meter:m1", Deleted: w.time().UnixMilli(), Erased: true}
 		const q = `INSERT INTO device_tombstone (org, source, deleted_at, erased_at) VALUES ($1, $2, $3, $3)`
 		if err := store.Exec(ctx, tx, q, w.org, gone.Source, gone.Deleted); err != nil {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -26,7 +27,7 @@ func wantSubjects(t *testing.T, all []string, want ...string) {
 func TestTroubleReachesAdministratorsAndOwners(t *testing.T) {
 	w, ctx := newWorld(t, nil), t.Context()
 	_, err := w.Registry.Bootstrap(ctx)
-	must(t, err)
+	require.OK(t, err)
 	box, _ := w.withMail(t, "owner")
 	w.exec(t, `INSERT INTO person (id, name, admin, email, confirmed, created_at) VALUES
 		('bob', 'Bob', TRUE, 'bob@example.com', TRUE, 1), ('eve', 'Eve', TRUE, 'eve@example.com', FALSE, 1)`)
@@ -43,14 +44,14 @@ func TestTroubleReachesAdministratorsAndOwners(t *testing.T) {
 		{Org: w.org, Rule: RuleMessagesRefused, Subject: "messages", Summary: "Since noon."},
 		{Org: "gone00", Rule: RuleMessagesRefused, Subject: "messages", Summary: "Since noon."},
 	}
-	must(t, w.NewTroubleSync().Update(ctx, current))
+	require.OK(t, w.NewTroubleSync().Update(ctx, current))
 	afterRestart := w.NewTroubleSync()
-	must(t, afterRestart.Update(ctx, nil)) // it has not noticed yet
-	must(t, afterRestart.Update(ctx, current))
+	require.OK(t, afterRestart.Update(ctx, nil)) // it has not noticed yet
+	require.OK(t, afterRestart.Update(ctx, current))
 	wantSubjects(t, mails("bob@example.com"), "disk is full")
 	wantSubjects(t, mails("ann@example.com"), "refuses your messages")
 
-	must(t, afterRestart.Update(ctx, nil))
+	require.OK(t, afterRestart.Update(ctx, nil))
 	wantSubjects(t, mails("bob@example.com"), "disk is full", "resolved")
 	wantSubjects(t, mails("ann@example.com"), "refuses your messages", "resolved")
 	wantSubjects(t, mails("eve@example.com"))
@@ -66,10 +67,10 @@ func TestTroubleIsToldAfterTheDatabaseIsBack(t *testing.T) {
 	if alerts.Update(away, []Trouble{{Org: w.org, Rule: RuleAlarmsPaused, Subject: "alarms", Summary: "Since noon."}}) == nil {
 		t.Fatal("the alert was stored")
 	}
-	must(t, alerts.Update(ctx, nil))
+	require.OK(t, alerts.Update(ctx, nil))
 	w.wantNews(t, h, "opened resolved")
 	all, err := view[Alert](store.ForAll(ctx), w.DB, `SELECT `+alertColumns+` FROM alert`)
-	must(t, err)
+	require.OK(t, err)
 	if len(all) != 1 || !strings.HasPrefix(all[0].Summary, "Since noon. It was over by 20") {
 		t.Errorf("the alerts are %+v", all)
 	}
@@ -79,12 +80,12 @@ func TestTroubleThatEndedDuringARestartIsResolved(t *testing.T) {
 	r, ctx := receive(t), t.Context()
 	w := newWorld(t, r.roots)
 	h, _ := w.hook(t, r.URL)
-	must(t, w.NewTroubleSync().Update(ctx, []Trouble{{Org: w.org, Rule: RuleAlarmsPaused, Subject: "alarms", Summary: "Since noon."}}))
+	require.OK(t, w.NewTroubleSync().Update(ctx, []Trouble{{Org: w.org, Rule: RuleAlarmsPaused, Subject: "alarms", Summary: "Since noon."}}))
 	next := w.NewTroubleSync()
-	must(t, next.Update(ctx, nil))
+	require.OK(t, next.Update(ctx, nil))
 	w.wantNews(t, h, "opened")
 	next.began = time.Now().Add(-settleTime)
-	must(t, next.Update(ctx, nil))
+	require.OK(t, next.Update(ctx, nil))
 	w.wantNews(t, h, "opened resolved")
 }
 
@@ -106,7 +107,7 @@ func TestWorseTroubleSendsNoAllClear(t *testing.T) {
 		{[]Trouble{outdone}, "opened"},
 		{nil, "opened resolved"},
 	} {
-		must(t, alerts.Update(ctx, step.current))
+		require.OK(t, alerts.Update(ctx, step.current))
 		w.wantNews(t, h, step.want)
 	}
 }
@@ -116,12 +117,12 @@ func TestFlappingTroubleKeepsEachPeriod(t *testing.T) {
 	alerts := w.NewTroubleSync()
 	periods := []string{"Since one.", "Since two.", "Since three.", "Since four."}
 	for _, period := range periods {
-		must(t, alerts.Update(ctx, []Trouble{{Org: w.org, Rule: RuleAlarmsPaused, Subject: "alarms", Summary: period}}))
+		require.OK(t, alerts.Update(ctx, []Trouble{{Org: w.org, Rule: RuleAlarmsPaused, Subject: "alarms", Summary: period}}))
 		w.move(time.Minute)
-		must(t, alerts.Update(ctx, nil))
+		require.OK(t, alerts.Update(ctx, nil))
 	}
 	all, err := view[Alert](store.ForAll(ctx), w.DB, `SELECT `+alertColumns+` FROM alert`)
-	must(t, err)
+	require.OK(t, err)
 	for _, period := range periods {
 		if !strings.Contains(fmt.Sprint(all), period+" It was over by") {
 			t.Errorf("%q is not in %+v", period, all)

@@ -3,6 +3,7 @@ package alert
 import (
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -11,19 +12,19 @@ func TestSealOldURLs(t *testing.T) {
 	const address = "https://127.0.0.1:1/run?code=k3y"
 	w, ctx := newWorld(t, nil), t.Context()
 	h, _, err := w.CreateWebhook(ctx, w.admin, Contact{Org: w.org, Name: "old", URL: address})
-	must(t, err)
-	must(t, w.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+	require.OK(t, err)
+	require.OK(t, w.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		_, err := tx.ExecContext(ctx, `UPDATE contact SET url = $1, sealed_url = ''`, address)
 		return err
 	}))
 	for _, inTheClear := range []string{address, "", ""} {
 		h, err = w.OneWebhook(ctx, w.admin, w.org, h.ID)
-		must(t, err)
+		require.OK(t, err)
 		called, err := w.address(ctx, h)
-		must(t, err)
+		require.OK(t, err)
 		if called != address || h.URL != "https://127.0.0.1:1/…" || h.clearURL != inTheClear {
 			t.Errorf("it calls %q, shows %q and stores %q", called, h.URL, h.clearURL)
 		}
-		must(t, SealOldURLs(ctx, w.DB, w.Ring))
+		require.OK(t, SealOldURLs(ctx, w.DB, w.Ring))
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -19,7 +20,7 @@ const reading = "77.7731"
 func (w *world) ring(t *testing.T, device string) {
 	t.Helper()
 	summary := QuoteReading("celsius above 8", reading) + " To acknowledge: keepmq alarm ack x"
-	must(t, w.Raise(t.Context(), Alert{Org: w.org, Rule: "alarm.high", Subject: "Warm: " + device, Summary: summary}))
+	require.OK(t, w.Raise(t.Context(), Alert{Org: w.org, Rule: "alarm.high", Subject: "Warm: " + device, Summary: summary}))
 }
 
 func (w *world) deliverAll(t *testing.T) {
@@ -33,7 +34,7 @@ func (w *world) key(t *testing.T, ps ...rbac.Permission) iam.Actor {
 	t.Helper()
 	app := records.Application{Org: w.org, Role: rbac.Owner, Permissions: rbac.Of(ps...).Names()}
 	app, _, err := w.Registry.Applications.CreateApplication(t.Context(), w.admin, app)
-	must(t, err)
+	require.OK(t, err)
 	return iam.Actor{Principal: app.Principal()}
 }
 
@@ -54,7 +55,7 @@ func TestWithoutReading(t *testing.T) {
 
 func TestEveryEventHasAPermission(t *testing.T) {
 	for _, event := range events {
-		must(t, mayReadEvent(rbac.All, event))
+		require.OK(t, mayReadEvent(rbac.All, event))
 		wantCode(t, mayReadEvent(rbac.Of(rbac.AlertRead, rbac.AlertWrite), event), errs.Denied)
 	}
 }
@@ -63,7 +64,7 @@ func TestEveryEventHasAPermission(t *testing.T) {
 func TestReadingsOnFreeTopics(t *testing.T) {
 	w := newWorld(t, nil)
 	plain, err := w.Registry.Orgs.CreateOrg(t.Context(), w.admin, records.Org{Name: "Plain", Profile: records.ProfilePlain})
-	must(t, err)
+	require.OK(t, err)
 	w.org = plain.ID
 	w.ring(t, "cellar")
 	for _, commands := range []bool{false, true} {
@@ -72,7 +73,7 @@ func TestReadingsOnFreeTopics(t *testing.T) {
 			permissions = append(permissions, rbac.CommandReceive)
 		}
 		all, err := w.Alerts(t.Context(), w.key(t, permissions...), w.org, "", "", 10)
-		must(t, err)
+		require.OK(t, err)
 		if strings.Contains(all[0].Summary, reading) != commands {
 			t.Errorf("with %v: %s", permissions, all[0].Summary)
 		}
@@ -85,11 +86,11 @@ func TestRedirectedWebhook(t *testing.T) {
 	r := receive(t)
 	w, ctx := newWorld(t, r.roots), t.Context()
 	h, _, err := w.CreateWebhook(ctx, w.admin, Contact{Org: w.org, Name: "h", URL: r.URL + "/owner", Events: "artifact.*"})
-	must(t, err)
+	require.OK(t, err)
 	const agent = "secret-agent/1.0"
 	produce := func(device string) {
 		w.ring(t, device)
-		must(t, w.DB.Update(store.ForOrg(ctx, string(w.org)), func(tx *store.Tx) error {
+		require.OK(t, w.DB.Update(store.ForOrg(ctx, string(w.org)), func(tx *store.Tx) error {
 			return w.Announce(ctx, tx, w.org, "artifact.downloaded", map[string]string{"user_agent": agent})
 		}))
 	}
@@ -106,16 +107,16 @@ func TestRedirectedWebhook(t *testing.T) {
 		_, err := w.UpdateWebhook(ctx, stranger, w.org, h.ID, c)
 		return err
 	}
-	must(t, change(WebhookChange{Name: new("renamed"), URL: &h.URL, Events: new("artifact.downloaded")})) // as the console's form sends it
+	require.OK(t, change(WebhookChange{Name: new("renamed"), URL: &h.URL, Events: new("artifact.downloaded")})) // as the console's form sends it
 	wantCode(t, change(WebhookChange{Events: new("artifact.*")}), errs.Denied)
 	wantCode(t, change(WebhookChange{URL: new(r.URL + "/stranger")}), errs.Denied)
-	must(t, change(WebhookChange{URL: new(r.URL + "/stranger"), Events: new("")}))
+	require.OK(t, change(WebhookChange{URL: new(r.URL + "/stranger"), Events: new("")}))
 	produce("pump:later")
 	for _, d := range w.deliveries(t, h.ID) {
 		_, err := w.Resend(ctx, stranger, w.org, h.ID, d.ID)
-		must(t, err)
+		require.OK(t, err)
 		shown, err := w.OneDelivery(ctx, stranger, w.org, h.ID, d.ID)
-		must(t, err)
+		require.OK(t, err)
 		if strings.Contains(shown.Body, reading) || strings.Contains(shown.Body, agent) {
 			t.Errorf("the delivery shows %s", shown.Body)
 		}
@@ -150,7 +151,7 @@ func TestReadingsByEmail(t *testing.T) {
 	w, ctx := newWorld(t, nil), t.Context()
 	s, auditor := w.withMail(t, "auditor")
 	w.Operators = []string{"operator@example.com"}
-	must(t, w.Choose(ctx, auditor, Choice{Org: w.org, Severity: Low, Often: Daily}))
+	require.OK(t, w.Choose(ctx, auditor, Choice{Org: w.org, Severity: Low, Often: Daily}))
 	w.move(time.Second)
 	stranger := w.key(t, rbac.AlertWrite)
 	for _, step := range []struct {
@@ -165,7 +166,7 @@ func TestReadingsByEmail(t *testing.T) {
 		{"the owner replaces them all", w.admin, []string{"e@example.com"}},
 	} {
 		_, err := w.SetEmails(ctx, step.by, w.org, step.addresses)
-		must(t, err)
+		require.OK(t, err)
 		w.ring(t, step.name)
 		w.deliverAll(t)
 		for _, address := range step.addresses {
@@ -178,7 +179,7 @@ func TestReadingsByEmail(t *testing.T) {
 	}
 	w.move(day)
 	_, err := w.digests(ctx)
-	must(t, err)
+	require.OK(t, err)
 	w.deliverAll(t)
 	for _, address := range []string{"operator@example.com", "ann@example.com"} {
 		text := lastText(t, s, address)

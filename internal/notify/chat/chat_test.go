@@ -7,6 +7,8 @@ import (
 	"testing"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 const link = "https://mq.example.org/alarms/abc?org=acme00"
@@ -14,9 +16,7 @@ const link = "https://mq.example.org/alarms/abc?org=acme00"
 func write(t *testing.T, f Format, m Message, body any) Request {
 	t.Helper()
 	r, err := f.Write(m)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	if body != nil {
 		if err := json.Unmarshal([]byte(r.Body), body); err != nil {
 			t.Fatalf("%s: %v", f, err)

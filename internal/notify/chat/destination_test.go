@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/notify/chat/chattest"
 )
 
@@ -40,9 +41,7 @@ func withToken(d Destination, token string) Destination {
 func post(t *testing.T, h http.Handler, d Destination, m Message) *httptest.ResponseRecorder {
 	t.Helper()
 	written, err := d.Write(m)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	r := httptest.NewRequest(http.MethodPost, d.Endpoint(), strings.NewReader(written.Body))
 	r.Header.Set("Content-Type", jsonType)
 	for name, value := range written.Header {
@@ -55,9 +54,7 @@ func post(t *testing.T, h http.Handler, d Destination, m Message) *httptest.Resp
 
 func deliver(t *testing.T, h http.Handler, d Destination, m Message) {
 	t.Helper()
-	if err := d.Check(); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, d.Check())
 	if w := post(t, h, d, m); w.Code > 299 {
 		t.Fatalf("%s: %d %s", d.Format, w.Code, w.Body)
 	}
@@ -234,9 +231,7 @@ func TestFormTemplate(t *testing.T) {
 	const title = `","to":"all"&b=%`
 	d := withToken(custom(formType, `a=[{{ state }}] {{title}}&payload={"text":"{{title}}"}`), "Bearer x")
 	r, err := d.Write(Message{Title: title, Fields: map[string]string{"state": "firing"}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	form, _ := url.ParseQuery(r.Body)
 	var payload struct{ Text string }
 	err = json.Unmarshal([]byte(form.Get("payload")), &payload)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/mail"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
@@ -27,13 +28,13 @@ const recipient = "ann@example.com"
 // start returns the Service of a server that has just started, and the mail server of its configuration is sender's.
 func start(t *testing.T, w *iamtest.World, sender *mail.Sender) *Service {
 	s := New(Config{DB: w.File, Ring: w.Ring, People: w.People, Sender: sender, Log: w.Core().Log})
-	iamtest.Check(t, s.Load(t.Context()))
+	require.OK(t, s.Load(t.Context()))
 	return s
 }
 
 func settingsOf(t *testing.T, box *mailbox.Server) Settings {
 	ca, err := os.ReadFile(box.CA(t))
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	return Settings{Server: box.Addr, Username: "keepmq", From: "KeepMQ <keepmq@example.org>", CA: string(ca)}
 }
 
@@ -48,15 +49,15 @@ func TestPassword(t *testing.T) {
 	t.Parallel()
 	w, ctx, box := iamtest.NewWorld(t), t.Context(), mailbox.New(t, mailbox.Options{})
 	s, x := start(t, w, new(mail.Sender)), settingsOf(t, box)
-	iamtest.Check(t, s.Set(ctx, w.Admin, x, password))
+	require.OK(t, s.Set(ctx, w.Admin, x, password))
 
 	// An empty field keeps it when saving (akaunting/akaunting#661, SuiteCRM/SuiteCRM#3841) and when testing
 	// (mattermost/mattermost#3685), and so does a restart (PHPfox-Official/phpfox-v4-issues#2355).
 	x.From, x.CA = "other@example.org", strings.ReplaceAll(x.CA, "\n", "\r\n")
-	iamtest.Check(t, s.Set(ctx, w.Admin, x, Secrets{}))
-	iamtest.Check(t, s.Test(ctx, w.Admin, recipient))
-	iamtest.Check(t, s.Try(ctx, w.Admin, x, Secrets{}, recipient))
-	iamtest.Check(t, start(t, w, new(mail.Sender)).Test(ctx, w.Admin, recipient))
+	require.OK(t, s.Set(ctx, w.Admin, x, Secrets{}))
+	require.OK(t, s.Test(ctx, w.Admin, recipient))
+	require.OK(t, s.Try(ctx, w.Admin, x, Secrets{}, recipient))
+	require.OK(t, start(t, w, new(mail.Sender)).Test(ctx, w.Admin, recipient))
 	if got := strings.Join(box.Logins(), ""); got != strings.Repeat("\x00keepmq\x00"+password.Password.Reveal(), 3) {
 		t.Errorf("logins: %q", got)
 	}
@@ -69,7 +70,7 @@ func TestPassword(t *testing.T) {
 		wantError(t, s.Try(ctx, w.Admin, changed, Secrets{}, recipient), "password is needed")
 	}
 	row, err := store.Value[[]byte](store.ForAll(ctx), w.File, `SELECT settings FROM mail_server`)
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	if all := string(row) + w.Log.String() + strings.Join(w.Records(t), ""); strings.Contains(all, "tractor") || !strings.Contains(all, "mail.set") {
 		t.Errorf("the row, the log and the audit log: %q", all)
 	}
@@ -79,15 +80,15 @@ func TestClientSecret(t *testing.T) {
 	t.Parallel()
 	w, ctx, box := iamtest.NewWorld(t), t.Context(), mailbox.New(t, mailbox.Options{})
 	s, x := start(t, w, new(mail.Sender)), settingsOf(t, box)
-	iamtest.Check(t, s.Set(ctx, w.Admin, x, password))
+	require.OK(t, s.Set(ctx, w.Admin, x, password))
 	x.TokenURL, x.ClientID, x.Connections = box.RequireOAuth(t).URL, mailbox.ClientID, 1
 	wantError(t, s.Test(ctx, w.Admin, recipient), "Microsoft 365 needs OAuth")
 	wantError(t, s.Set(ctx, w.Admin, x, Secrets{}), "client_secret is needed") // the password does not become it
 	wantError(t, s.Set(ctx, w.Admin, x, password), "password is not used with OAuth")
-	iamtest.Check(t, s.Set(ctx, w.Admin, x, Secrets{ClientSecret: secret.New(mailbox.ClientSecret)}))
-	iamtest.Check(t, s.Set(ctx, w.Admin, x, Secrets{}))
+	require.OK(t, s.Set(ctx, w.Admin, x, Secrets{ClientSecret: secret.New(mailbox.ClientSecret)}))
+	require.OK(t, s.Set(ctx, w.Admin, x, Secrets{}))
 	restarted := start(t, w, new(mail.Sender))
-	iamtest.Check(t, restarted.Test(ctx, w.Admin, recipient))
+	require.OK(t, restarted.Test(ctx, w.Admin, recipient))
 	if n := restarted.Sender.Config().Connections; n != 1 {
 		t.Errorf("%d connections", n)
 	}
@@ -100,7 +101,7 @@ func TestClientSecret(t *testing.T) {
 	}
 	wantError(t, s.Set(ctx, w.Admin, noOAuth, Secrets{}), "password is needed")
 	row, err := store.Value[[]byte](store.ForAll(ctx), w.File, `SELECT settings FROM mail_server`)
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	if all := string(row) + w.Log.String() + strings.Join(w.Records(t), ""); strings.Contains(all, "tractor") {
 		t.Errorf("the row, the log and the audit log: %q", all)
 	}
@@ -110,7 +111,7 @@ func TestWhoMayChangeIt(t *testing.T) {
 	t.Parallel()
 	w, ctx := iamtest.NewWorld(t), t.Context()
 	s, x := start(t, w, new(mail.Sender)), settingsOf(t, mailbox.New(t, mailbox.Options{}))
-	iamtest.Check(t, s.Set(ctx, w.Admin, x, password))
+	require.OK(t, s.Set(ctx, w.Admin, x, password))
 	for _, a := range []iam.Actor{w.NewPerson(t, "bob"), w.System()} {
 		for _, err := range []error{s.Set(ctx, a, x, password), s.Try(ctx, a, x, password, recipient), s.Delete(ctx, a)} {
 			if errs.CodeOf(err) != errs.Denied {
@@ -119,12 +120,12 @@ func TestWhoMayChangeIt(t *testing.T) {
 		}
 	}
 	inFile, err := mail.New(mail.Config{Server: "file.invalid:587", From: recipient})
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	wantError(t, start(t, w, inFile).Set(ctx, w.Admin, x, password), "alerts.mail")
 	if inFile.Config().Server != "file.invalid:587" {
 		t.Error("the stored settings have replaced the configuration's")
 	}
-	iamtest.Check(t, s.Ways()["mail-server"].Cancel(ctx, w.Admin, "", x.Server))
+	require.OK(t, s.Ways()["mail-server"].Cancel(ctx, w.Admin, "", x.Server))
 	if s.Sender.Ready() {
 		t.Error("it still sends after containment")
 	}
@@ -153,7 +154,7 @@ func TestFailuresAreExplained(t *testing.T) {
 
 	// Each side waits for the other. On a slow machine, the time may end before the connection is made.
 	sender, err := account{Settings: settingsOf(t, mailbox.New(t, mailbox.Options{Implicit: true}))}.sender()
-	iamtest.Check(t, err)
+	require.OK(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	if got := mail.Explain(sender.Deliver(ctx, recipient, mail.Email{})); !strings.Contains(got, "choose implicit") && !strings.Contains(got, "firewall") {

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"sync/atomic"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // Login services keep their connections open.
@@ -25,9 +27,7 @@ func TestOpenConnectionEndsWithItsRange(t *testing.T) {
 		}
 		return answer.Body.Close()
 	}
-	if err := get(); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, get())
 	added.Store(new([]netip.Prefix))
 	if err := get(); err == nil || requests.Load() != 1 {
 		t.Errorf("got %v after %d requests", err, requests.Load())

@@ -3,6 +3,7 @@ package backup
 import (
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -11,9 +12,9 @@ func TestAlertEndsWithItsCause(t *testing.T) {
 	in, ctx := newInstallation(t), t.Context()
 	in.backUp()
 	for _, problem := range []string{"denied", "", "denied again"} {
-		noError(t, in.note(ctx, system(), in.place.Address, "", nil, func(t *target) { t.PruneError = problem }))
+		require.OK(t, in.note(ctx, system(), in.place.Address, "", nil, func(t *target) { t.PruneError = problem }))
 		in.remind(ctx, in.place.Address, pruneFailed)
-		noError(t, in.resolveAlerts(ctx))
+		require.OK(t, in.resolveAlerts(ctx))
 		open, err := store.Value[int](store.ForAll(ctx), in.DB, `SELECT COUNT(*) FROM alert WHERE state = 'open'`)
 		if err != nil || (open > 0) != (problem != "") {
 			t.Errorf("with the problem %q: %d open alerts, %v", problem, open, err)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -29,8 +30,8 @@ func (in *installation) recordDay(org auth.OrgID, start time.Time, random *rand.
 		batch = append(batch, tsdb.Reading{Name: meter(i % *meters), Time: at.UnixMilli(), Value: random.Float64()})
 	}
 	_, err := in.Series.Append(in.t.Context(), org, batch, nil)
-	noError(in.t, err)
-	noError(in.t, in.Series.Flush(in.t.Context(), org))
+	require.OK(in.t, err)
+	require.OK(in.t, in.Series.Flush(in.t.Context(), org))
 }
 
 func (in *installation) countReadings(org auth.OrgID) (n int) {
@@ -38,7 +39,7 @@ func (in *installation) countReadings(org auth.OrgID) (n int) {
 		_, err := in.Series.Read(in.t.Context(), org, meter(i), func(v tsdb.View) error {
 			return v.Readings(0, math.MaxInt64, func(points []tsdb.Point) error { n += len(points); return nil })
 		})
-		noError(in.t, err)
+		require.OK(in.t, err)
 	}
 	return n
 }
@@ -66,17 +67,17 @@ func TestIncrementalHistoryRestoresWholeInBulk(t *testing.T) {
 	in.recordDay(org, dayOf(20).Add(time.Second), random) // between those that are there
 	in.backUp()
 	chunks, err := filepath.Glob(filepath.Join(in.place.Address, "data", string(org), "*"))
-	noError(t, err)
+	require.OK(t, err)
 	if len(chunks) < 6 {
 		t.Fatalf("the place has %d chunks", len(chunks))
 	}
 	for i := 0; i < len(chunks); i += 3 { // what the place has lost is read again
-		noError(t, os.Remove(chunks[i]))
+		require.OK(t, os.Remove(chunks[i]))
 	}
 	in.backUp()
 
 	in.recordDay(org, dayOf(days+1), random)
-	noError(t, in.finish(in.RestoreOrg(t.Context(), in.admin, in.restoreOf(org))))
+	require.OK(t, in.finish(in.RestoreOrg(t.Context(), in.admin, in.restoreOf(org))))
 	if got, want := in.countReadings(org), (days+2)**meters*readingsPerDay; got != want {
 		t.Errorf("%d readings were restored, want %d", got, want)
 	}

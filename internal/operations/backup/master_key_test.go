@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/operations/keys"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 )
@@ -11,7 +12,7 @@ import (
 func (in *installation) rotate() {
 	service := keys.New(keys.Config{DB: in.DB, Ring: in.Ring, Log: in.Log, MayTakeKeys: in.Registry.People.MayTakeKeys})
 	_, err := service.Rotate(in.t.Context(), in.admin)
-	noError(in.t, err)
+	require.OK(in.t, err)
 }
 
 func TestOrganisationRestoresFromBeforeARotation(t *testing.T) {
@@ -21,7 +22,7 @@ func TestOrganisationRestoresFromBeforeARotation(t *testing.T) {
 	in.backUp()
 	in.rotate()
 	in.addPump(org, "b", 1)
-	noError(t, in.finish(in.RestoreOrg(t.Context(), in.admin, in.restoreOf(org))))
+	require.OK(t, in.finish(in.RestoreOrg(t.Context(), in.admin, in.restoreOf(org))))
 	in.expectPumps(org, "a")
 	if info, err := in.Ring.Info(t.Context(), org); info.Generations != 2 {
 		t.Errorf("the restore has undone the rotation: %+v, %v", info, err)
@@ -33,17 +34,17 @@ func TestBackupFromAfterAMissedRotationOpens(t *testing.T) {
 	in := newInstallation(t)
 	org := in.newOrg("Plant")
 	earlier, err := keyring.Open(t.Context(), in.Dir, in.DB)
-	noError(t, err)
+	require.OK(t, err)
 	in.rotate()
 	in.backUp()
 	src, err := in.unlock(in.operator)
-	noError(t, err)
+	require.OK(t, err)
 	state, err := src.LoadState(t.Context(), filepath.Join(t.TempDir(), "state.db"))
-	noError(t, err)
+	require.OK(t, err)
 	defer state.Close()
 	restored := &Service{Config: Config{Stores: Stores{Ring: earlier}}}
 	ring, err := restored.openRing(t.Context(), src, state)
-	noError(t, err)
+	require.OK(t, err)
 	_, err = ring.Sealer(t.Context(), org)
-	noError(t, err)
+	require.OK(t, err)
 }

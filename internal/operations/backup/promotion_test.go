@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -11,21 +12,21 @@ func TestPromotion(t *testing.T) {
 	in := newInstallation(t)
 	ctx, org := t.Context(), in.newOrg("ours")
 	in.backUp()
-	noError(t, in.note(ctx, system(), in.place.Address, "", nil, func(t *target) { t.Tokens = []string{"of an earlier backup"} }))
+	require.OK(t, in.note(ctx, system(), in.place.Address, "", nil, func(t *target) { t.Tokens = []string{"of an earlier backup"} }))
 	in.addPump(org, "erased", 0)
 	_, err := in.Registry.Devices.BeginErasure(ctx, in.admin, org, "pump", "erased")
-	noError(t, err)
+	require.OK(t, err)
 	pending := func() int {
 		n, err := store.Value[int](store.ForAll(ctx), in.DB, `SELECT pending FROM device_tombstone`)
-		noError(t, err)
+		require.OK(t, err)
 		return n
 	}
 	before := pending()
 
 	at := time.Now().Truncate(time.Millisecond)
-	noError(t, in.RecordPromotion(ctx, time.Time{}, at))
+	require.OK(t, in.RecordPromotion(ctx, time.Time{}, at))
 	first, _ := in.Gap(org)
-	noError(t, in.RecordPromotion(ctx, time.Time{}, at))
+	require.OK(t, in.RecordPromotion(ctx, time.Time{}, at))
 	if again, _ := in.Gap(org); again != first || first.To.Before(at) || at.Sub(first.From) != unknownLag {
 		t.Errorf("the gap is %v, and then %v", first, again)
 	}

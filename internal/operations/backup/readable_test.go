@@ -7,6 +7,7 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/operations/backup/archive"
 	"github.com/keepmq/keepmq/internal/operations/backup/place"
 )
@@ -19,23 +20,23 @@ func TestNewestReadableSkipsBackupsOfNewerFormats(t *testing.T) {
 		in.backUp()
 	}
 	p, err := place.Open(t.Context(), in.place)
-	noError(t, err)
-	t.Cleanup(func() { noError(t, p.Close()) })
+	require.OK(t, err)
+	t.Cleanup(func() { require.OK(t, p.Close()) })
 	backups := archive.Archive{Place: p}
 	times, err := backups.Times(t.Context())
-	noError(t, err)
+	require.OK(t, err)
 	if len(times) != 4 {
 		t.Fatalf("the place has the backups %v, want four", times)
 	}
 
 	last, err := in.unlock(in.operator)
-	noError(t, err)
+	require.OK(t, err)
 	if err := last.Check(2); !errors.Is(err, ErrTooNew) {
 		t.Errorf("a program of format 2 says of the last backup: %v, want ErrTooNew", err)
 	}
 	for format, want := range map[int]time.Time{0: {}, 1: times[1], 2: times[2], 3: times[3]} {
 		got, err := NewestReadable(t.Context(), backups, []age.Identity{in.operator}, format)
-		noError(t, err)
+		require.OK(t, err)
 		if !got.Equal(want) {
 			t.Errorf("format %d: got the backup of %v, want that of %v", format, got, want)
 		}

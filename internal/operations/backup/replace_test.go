@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -56,7 +57,7 @@ func largePlant(t *testing.T) (*installation, auth.OrgID, OrgRestore) {
 func (in *installation) expectDisabled(org auth.OrgID, want bool) {
 	in.t.Helper()
 	o, err := in.Registry.Orgs.Org(in.t.Context(), in.admin, org)
-	noError(in.t, err)
+	require.OK(in.t, err)
 	if o.Disabled != want {
 		in.t.Errorf("disabled is %v, want %v", o.Disabled, want)
 	}
@@ -73,7 +74,7 @@ func (in *installation) expectClosed(org auth.OrgID) {
 func TestRestoreInBatchesClosesOnlyItsOrganisation(t *testing.T) {
 	in, plant, restore := largePlant(t)
 	other := in.newOrg("Other")
-	noError(t, in.restoreWith(restore, func(n int) error {
+	require.OK(t, in.restoreWith(restore, func(n int) error {
 		if n > 1 {
 			in.expectClosed(plant)
 		}
@@ -86,8 +87,8 @@ func TestRestoreInBatchesClosesOnlyItsOrganisation(t *testing.T) {
 	in.expectDisabled(plant, false)
 	in.expectPumps(other, "2", "9")
 
-	noError(t, in.Registry.Orgs.SetOrgDisabled(t.Context(), in.admin, plant, true))
-	noError(t, in.restoreWith(restore, noHook))
+	require.OK(t, in.Registry.Orgs.SetOrgDisabled(t.Context(), in.admin, plant, true))
+	require.OK(t, in.restoreWith(restore, noHook))
 	in.expectDisabled(plant, true)
 }
 
@@ -107,7 +108,7 @@ func TestInterruptedRestoreIsCompletedByAnother(t *testing.T) {
 	expectError(t, in.restoreWith(in.restoreOf(plant), noHook), "choose an earlier one")
 
 	in.batch = restoreBatch // a small backup must open the organisation too
-	noError(t, in.restoreWith(restore, noHook))
+	require.OK(t, in.restoreWith(restore, noHook))
 	in.expectPumps(plant, "a", "b", "c")
 	in.expectDisabled(plant, false)
 }
@@ -123,8 +124,8 @@ func TestRestoreDoesNotUndoADeletion(t *testing.T) {
 	expectError(t, err, "was deleted")
 
 	p, err := place.Open(t.Context(), in.place)
-	noError(t, err)
-	noError(t, archive.Archive{Place: p}.Shred(t.Context(), string(plant)))
-	noError(t, p.Close())
+	require.OK(t, err)
+	require.OK(t, archive.Archive{Place: p}.Shred(t.Context(), string(plant)))
+	require.OK(t, p.Close())
 	expectError(t, in.restoreWith(restore, noHook), "was deleted")
 }

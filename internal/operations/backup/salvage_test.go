@@ -17,6 +17,7 @@ import (
 	"filippo.io/age"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/operations/backup/archive"
@@ -33,13 +34,6 @@ const (
 
 var historyChannels = []tsdb.Name{{Source: "sensor:s1", Channel: "celsius"}, {Source: "sensor:s1", Channel: "hum"}, {Source: "sensor:s2", Channel: "celsius"}}
 
-func noError(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // noSeal leaves records as they are.
 type noSeal struct{}
 
@@ -50,8 +44,8 @@ func openHistory(t *testing.T) *tsdb.Store {
 	t.Helper()
 	s, err := tsdb.Open(tsdb.Options{Dir: "history", FS: vfs.NewMem(), Log: slog.New(slog.DiscardHandler),
 		Sealer: func(context.Context, auth.OrgID) (tsdb.Sealer, error) { return noSeal{}, nil }})
-	noError(t, err)
-	t.Cleanup(func() { noError(t, s.Close()) })
+	require.OK(t, err)
+	t.Cleanup(func() { require.OK(t, s.Close()) })
 	return s
 }
 
@@ -73,9 +67,9 @@ func importReadings(t *testing.T, s *tsdb.Store, batches, flushed int) {
 			}
 		}
 		_, err := s.Append(t.Context(), historyOrg, batch, nil)
-		noError(t, err)
+		require.OK(t, err)
 		if n == flushed {
-			noError(t, s.Flush(t.Context(), historyOrg))
+			require.OK(t, s.Flush(t.Context(), historyOrg))
 		}
 	}
 }
@@ -86,7 +80,7 @@ func readChannel(t *testing.T, s *tsdb.Store, name tsdb.Name) (values map[int64]
 	values, hours = map[int64]tsdb.Point{}, map[int64]int64{}
 	_, err := s.Read(t.Context(), historyOrg, name, func(v tsdb.View) error {
 		aggregates, err := v.Aggregate(0, math.MaxInt64, tsdb.Grid{Step: time.Hour.Milliseconds()}, math.MaxInt)
-		noError(t, err)
+		require.OK(t, err)
 		for _, p := range aggregates {
 			hours[p.Time] = p.Count
 		}
@@ -97,7 +91,7 @@ func readChannel(t *testing.T, s *tsdb.Store, name tsdb.Name) (values map[int64]
 			return nil
 		})
 	})
-	noError(t, err)
+	require.OK(t, err)
 	return values, hours
 }
 
@@ -107,17 +101,17 @@ func backUpHistory(t *testing.T, s *tsdb.Store, outlines ...bool) (*Source, []st
 	t.Helper()
 	ctx, data, dir := t.Context(), t.TempDir(), t.TempDir()
 	db, err := sqlite.Open(ctx, data+"/db")
-	noError(t, err)
+	require.OK(t, err)
 	defer db.Close()
 	ring, err := keyring.Open(ctx, data, db)
-	noError(t, err)
+	require.OK(t, err)
 	p, err := place.Open(ctx, place.Access{Address: dir})
-	noError(t, err)
+	require.OK(t, err)
 	t.Cleanup(func() { _ = p.Close() })
 	operator, err := age.GenerateX25519Identity()
-	noError(t, err)
+	require.OK(t, err)
 	snapshot, err := s.Snapshot()
-	noError(t, err)
+	require.OK(t, err)
 	defer snapshot.Close()
 
 	in := archive.Archive{Place: p}
@@ -127,15 +121,15 @@ func backUpHistory(t *testing.T, s *tsdb.Store, outlines ...bool) (*Source, []st
 		if outline {
 			streams[streamHistoryOutline] = tsdb.NewOutliner(historyOrg, noSeal{}, w.Pace).Outline(streams[streamHistory])
 		}
-		noError(t, w.WritePart(ctx, historyOrg, about{}, streams))
-		noError(t, w.WritePart(ctx, archive.Installation, about{Parts: 2}, nil))
+		require.OK(t, w.WritePart(ctx, historyOrg, about{}, streams))
+		require.OK(t, w.WritePart(ctx, archive.Installation, about{Parts: 2}, nil))
 		_, err = w.Commit(ctx)
-		noError(t, err)
+		require.OK(t, err)
 	}
 	b, err := in.At(ctx, time.Time{})
-	noError(t, err)
+	require.OK(t, err)
 	src, err := Unlock(ctx, b, []age.Identity{operator})
-	noError(t, err)
+	require.OK(t, err)
 	var files []string
 	for _, c := range src.parts[historyOrg].Streams[streamHistory] {
 		files = append(files, filepath.Join(dir, "data", historyOrg, c.Name))
@@ -206,15 +200,15 @@ func TestChannelNamesComeFromAnotherBackup(t *testing.T) {
 func restoreWithout(t *testing.T, src *Source, file string) *tsdb.Store {
 	t.Helper()
 	whole, err := os.ReadFile(file)
-	noError(t, err)
-	noError(t, os.WriteFile(file, whole[:len(whole)/2], 0o600))
+	require.OK(t, err)
+	require.OK(t, os.WriteFile(file, whole[:len(whole)/2], 0o600))
 	restored := openHistory(t)
 	src.losses = nil
-	noError(t, src.readHistory(t.Context(), historyOrg, noSeal{}, func(records archive.Records) error {
+	require.OK(t, src.readHistory(t.Context(), historyOrg, noSeal{}, func(records archive.Records) error {
 		return restored.Import(t.Context(), historyOrg, records)
 	}))
-	noError(t, os.WriteFile(file, whole, 0o600))
-	noError(t, restored.Flush(t.Context(), historyOrg))
+	require.OK(t, os.WriteFile(file, whole, 0o600))
+	require.OK(t, restored.Flush(t.Context(), historyOrg))
 	return restored
 }
 
@@ -255,9 +249,9 @@ func compareChannel(t *testing.T, original, restored *tsdb.Store, name tsdb.Name
 		return lost
 	}
 	from, err := time.Parse("2006-01-02 15:04 UTC", line[3])
-	noError(t, err)
+	require.OK(t, err)
 	to, err := time.Parse("2006-01-02 15:04 UTC", line[4])
-	noError(t, err)
+	require.OK(t, err)
 	if line[2] != strconv.Itoa(lost) || (line[1] != "") != (len(got) == 0) || first < from.UnixMilli() || last >= to.UnixMilli() {
 		t.Errorf("%v lost %d of %d readings from %v to %v", name, lost, len(want), time.UnixMilli(first).UTC(), time.UnixMilli(last).UTC())
 	}

@@ -15,6 +15,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -47,19 +48,19 @@ type installation struct {
 func openStores(t *testing.T, dir string, log *slog.Logger) Stores {
 	db := dbtest.Open(t, dir)
 	ring, err := keyring.Open(t.Context(), dir, db)
-	noError(t, err)
+	require.OK(t, err)
 	_, err = audit.Open(t.Context(), db, ring)
-	noError(t, err)
+	require.OK(t, err)
 	blobs, err := blob.Open(t.TempDir(), ring)
-	noError(t, err)
+	require.OK(t, err)
 	messages, err := partition.OpenLocal(t.Context(), embedded.Options{Dir: t.TempDir(), Log: log,
 		Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return ring.Sealer(ctx, org) }})
-	noError(t, err)
-	t.Cleanup(func() { noError(t, messages.Close()) })
+	require.OK(t, err)
+	t.Cleanup(func() { require.OK(t, messages.Close()) })
 	readings, err := tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log,
 		Sealer: func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }})
-	noError(t, err)
-	t.Cleanup(func() { noError(t, readings.Close()) })
+	require.OK(t, err)
+	t.Cleanup(func() { require.OK(t, readings.Close()) })
 	return Stores{DB: db, Ring: ring, Engine: messages, Series: readings, Blobs: blobs}
 }
 
@@ -67,10 +68,10 @@ func newInstallation(t *testing.T) *installation {
 	ctx, dir, log := t.Context(), t.TempDir(), slog.New(slog.DiscardHandler)
 	stores := openStores(t, dir, log)
 	authority, err := ca.Open(ctx, stores.DB, stores.Ring)
-	noError(t, err)
+	require.OK(t, err)
 	r := registry.New(registry.Config{DB: stores.DB, Ring: stores.Ring, Issuer: authority, Log: log})
 	first, err := r.Bootstrap(ctx)
-	noError(t, err)
+	require.OK(t, err)
 
 	in := &installation{t: t, place: place.Access{Address: t.TempDir()}}
 	in.admin = iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: first.Administrator.ID}, Admin: true}
@@ -79,20 +80,20 @@ func newInstallation(t *testing.T) *installation {
 		Alerts:    alert.New(alert.Config{DB: stores.DB, Ring: stores.Ring, Access: r.Access, Members: r.Members, People: r.People, Log: log}),
 		Replacing: func(_ context.Context, _ auth.OrgID, replace func() error) error { return replace() },
 	})
-	noError(t, err)
+	require.OK(t, err)
 	in.operator, err = age.GenerateX25519Identity()
-	noError(t, err)
-	noError(t, in.SetKey(ctx, in.admin, in.operator.Recipient().String(), false))
+	require.OK(t, err)
+	require.OK(t, in.SetKey(ctx, in.admin, in.operator.Recipient().String(), false))
 	return in
 }
 
 // finish does the job that was just started, as Run would, and returns its error.
 func (in *installation) finish(started Job, err error) error {
 	in.t.Helper()
-	noError(in.t, err)
+	require.OK(in.t, err)
 	in.do(in.t.Context(), <-in.waiting)
 	done, err := in.Job(in.admin, started.ID)
-	noError(in.t, err)
+	require.OK(in.t, err)
 	if done.Error != "" {
 		return errors.New(done.Error)
 	}
@@ -101,32 +102,32 @@ func (in *installation) finish(started Job, err error) error {
 
 func (in *installation) backUp() {
 	in.t.Helper()
-	noError(in.t, in.finish(in.Create(in.t.Context(), in.admin, &in.place, false)))
+	require.OK(in.t, in.finish(in.Create(in.t.Context(), in.admin, &in.place, false)))
 }
 
 // unlock opens the last backup as the operator's command does.
 func (in *installation) unlock(key age.Identity) (*Source, error) {
 	p, err := place.Open(in.t.Context(), in.place)
-	noError(in.t, err)
+	require.OK(in.t, err)
 	in.t.Cleanup(func() { _ = p.Close() })
 	last, err := archive.Archive{Place: p}.At(in.t.Context(), time.Time{})
-	noError(in.t, err)
+	require.OK(in.t, err)
 	return Unlock(in.t.Context(), last, []age.Identity{key})
 }
 
 // restoreOf returns the request to restore one organisation from the last backup.
 func (in *installation) restoreOf(org auth.OrgID) OrgRestore {
 	src, err := in.unlock(in.operator)
-	noError(in.t, err)
-	noError(in.t, src.Only(string(org)))
+	require.OK(in.t, err)
+	require.OK(in.t, src.Only(string(org)))
 	return OrgRestore{From: in.place, At: src.Time, Keys: src.Keys()}
 }
 
 func (in *installation) newOrg(name string) auth.OrgID {
 	org, err := in.Registry.Orgs.CreateOrg(in.t.Context(), in.admin, records.Org{Name: name, Profile: records.ProfileIoT2})
-	noError(in.t, err)
+	require.OK(in.t, err)
 	_, err = in.Registry.Devices.CreateDeviceType(in.t.Context(), in.admin, records.DeviceType{Org: org.ID, ID: "pump"})
-	noError(in.t, err)
+	require.OK(in.t, err)
 	return org.ID
 }
 
@@ -135,9 +136,9 @@ var pumpNames = tsdb.Name{Source: "pump:all", Channel: "added"}
 // addPump creates a device, and records its ID as a reading at a time of its own.
 func (in *installation) addPump(org auth.OrgID, id string, at int64) {
 	_, _, err := in.Registry.Devices.CreateDevice(in.t.Context(), in.admin, records.Device{Org: org, Type: "pump", ID: id})
-	noError(in.t, err)
+	require.OK(in.t, err)
 	_, err = in.Series.Append(in.t.Context(), org, []tsdb.Reading{{Name: pumpNames, Time: time.Now().UnixMilli() + at, Text: id}}, nil)
-	noError(in.t, err)
+	require.OK(in.t, err)
 }
 
 // expectPumps checks both the devices and the readings of an organisation.
@@ -145,7 +146,7 @@ func (in *installation) expectPumps(org auth.OrgID, want ...string) {
 	in.t.Helper()
 	var ids, recorded []string
 	all, _, err := in.Registry.Devices.Devices(in.t.Context(), in.admin, org, devices.DeviceFilter{}, iam.Page{Limit: 10})
-	noError(in.t, err)
+	require.OK(in.t, err)
 	for _, d := range all {
 		ids = append(ids, d.ID)
 	}
@@ -157,7 +158,7 @@ func (in *installation) expectPumps(org auth.OrgID, want ...string) {
 			return nil
 		})
 	})
-	noError(in.t, err)
+	require.OK(in.t, err)
 	if !slices.Equal(ids, want) || !slices.Equal(recorded, want) {
 		in.t.Errorf("the devices are %q and the readings %q, want %q", ids, recorded, want)
 	}
@@ -179,7 +180,7 @@ func TestRestoreOfOneOrganisationLeavesTheOthers(t *testing.T) {
 	in.addPump(plant, "b", 1000)
 	in.addPump(other, "b", 1000)
 
-	noError(t, in.finish(in.RestoreOrg(t.Context(), in.admin, in.restoreOf(plant))))
+	require.OK(t, in.finish(in.RestoreOrg(t.Context(), in.admin, in.restoreOf(plant))))
 	in.expectPumps(plant, "a")
 	in.expectPumps(other, "a", "b")
 }
@@ -189,21 +190,21 @@ func TestDamagedBackupChangesNothing(t *testing.T) {
 	plant := in.newOrg("Plant")
 	in.addPump(plant, "a", 0)
 	in.backUp()
-	noError(t, in.finish(in.Verify(in.admin)))
+	require.OK(t, in.finish(in.Verify(in.admin)))
 	in.addPump(plant, "b", 1000)
 	restore := in.restoreOf(plant)
 
 	chunks, err := filepath.Glob(filepath.Join(in.place.Address, "data", string(plant), "*"))
-	noError(t, err)
+	require.OK(t, err)
 	for _, chunk := range chunks {
-		noError(t, os.Truncate(chunk, 10))
+		require.OK(t, os.Truncate(chunk, 10))
 	}
 	expectError(t, in.finish(in.RestoreOrg(t.Context(), in.admin, restore)), "damaged")
 	in.expectPumps(plant, "a", "b")
 
 	expectError(t, in.finish(in.Verify(in.admin)), "damaged")
 	status, err := in.Status(t.Context(), in.admin)
-	noError(t, err)
+	require.OK(t, err)
 	if damaged := status.Places[0].Damaged; len(damaged) != 1 {
 		t.Errorf("the damaged backups are %v, want one", damaged)
 	}

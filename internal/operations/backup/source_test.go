@@ -8,6 +8,7 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/operations/backup/archive"
 	"github.com/keepmq/keepmq/internal/operations/backup/place"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
@@ -15,36 +16,30 @@ import (
 )
 
 func TestReplacedPartIsRefused(t *testing.T) {
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	ctx, dir := t.Context(), t.TempDir()
 	db, err := sqlite.Open(ctx, dir+"/db")
-	check(err)
+	require.OK(t, err)
 	defer db.Close()
 	ring, err := keyring.Open(ctx, dir, db)
-	check(err)
+	require.OK(t, err)
 	p, err := place.Open(ctx, place.Access{Address: t.TempDir()})
-	check(err)
+	require.OK(t, err)
 	defer p.Close()
 	operator, err := age.GenerateX25519Identity()
-	check(err)
+	require.OK(t, err)
 	w := archive.Writer{Archive: archive.Archive{Place: p}, Ring: ring, Recipient: operator.Recipient().String(), Time: time.Unix(1e9, 0).UTC()}
 	unlock := func() error {
 		_, err := w.Commit(ctx)
-		check(err)
+		require.OK(t, err)
 		b, err := w.At(ctx, time.Time{})
-		check(err)
+		require.OK(t, err)
 		_, err = Unlock(ctx, b, []age.Identity{operator})
 		return err
 	}
-	check(w.WritePart(ctx, "abc123", about{}, nil))
-	check(w.WritePart(ctx, archive.Installation, about{Parts: 2, Digests: w.Digests()}, nil))
-	check(unlock())
-	check(w.WritePart(ctx, "abc123", about{Name: "other"}, nil))
+	require.OK(t, w.WritePart(ctx, "abc123", about{}, nil))
+	require.OK(t, w.WritePart(ctx, archive.Installation, about{Parts: 2, Digests: w.Digests()}, nil))
+	require.OK(t, unlock())
+	require.OK(t, w.WritePart(ctx, "abc123", about{Name: "other"}, nil))
 	if err := unlock(); !strings.Contains(fmt.Sprint(err), "was replaced") {
 		t.Error(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 )
 
@@ -17,9 +18,7 @@ func TestPagesHaveEveryItemOnce(t *testing.T) {
 	p := iam.Page{Limit: 7}
 	for range 100 {
 		b, err := newPageBuilder[int]("test", p)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		for _, i := range r.Perm(98) {
 			b.add(i, strings.Repeat("€", i%3*200)+strconv.Itoa(i%10), strconv.Itoa(i))
 		}
@@ -40,9 +39,7 @@ func TestPagesHaveEveryItemOnce(t *testing.T) {
 func BenchmarkPageOf100000(b *testing.B) {
 	for b.Loop() {
 		builder, err := newPageBuilder[int]("test", iam.Page{})
-		if err != nil {
-			b.Fatal(err)
-		}
+		require.OK(b, err)
 		for i := range 100_000 {
 			builder.add(i, strconv.Itoa(999_999-i), "user", "ann")
 		}

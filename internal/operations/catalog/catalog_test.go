@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/operations/catalog"
@@ -45,18 +46,14 @@ func TestNothingIsDeclaredTwice(t *testing.T) {
 func TestEveryDeclarationIsCollected(t *testing.T) {
 	t.Parallel()
 	source, err := os.ReadFile("catalog.go")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	err = fs.WalkDir(os.DirFS("../.."), ".", func(name string, _ fs.DirEntry, err error) error {
 		if path.Base(name) == "resources.go" && !strings.Contains(string(source), "/internal/"+path.Dir(name)+`"`) {
 			t.Errorf("add the Resources of %s to catalog.go", name)
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 }
 
 func TestEveryResourceStatesItsExport(t *testing.T) {

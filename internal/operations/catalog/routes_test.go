@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/integration/compat"
@@ -29,9 +30,7 @@ type route struct{ method, path string }
 func describedRoutes(t *testing.T) (all []route) {
 	t.Helper()
 	source, err := os.ReadFile("../../../client/operations.go")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	text := regexp.MustCompile(`"\+url\.PathEscape\(\w+\)`).ReplaceAllString(string(source), `*"`)
 	text = strings.ReplaceAll(text, `"+"`, "")
 	for _, match := range regexp.MustCompile(`"([A-Z]+)", "(/[^"]*)`).FindAllStringSubmatch(text, -1) {
@@ -59,9 +58,7 @@ func compatRoutes() (all []route) {
 func muxRoutes(t *testing.T, folder string) (all []route) {
 	t.Helper()
 	names, err := filepath.Glob("../../" + folder + "/*.go")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	constants := map[string]ast.Expr{}
 	var patterns []ast.Expr
 	for _, name := range names {
@@ -69,9 +66,7 @@ func muxRoutes(t *testing.T, folder string) (all []route) {
 			continue
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		for node := range ast.Preorder(file) {
 			if spec, ok := node.(*ast.ValueSpec); ok && len(spec.Values) == 1 {
 				constants[spec.Names[0].Name] = spec.Values[0]

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/operations/catalog"
 	"github.com/keepmq/keepmq/internal/storage/resource"
@@ -56,9 +57,7 @@ func TestEveryTableIsDeclaredAsTheSchemaHasIt(t *testing.T) {
 		rows, err = store.Column[string](ctx, tx, fieldsInSchema)
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	for _, row := range rows {
 		table, field, _ := strings.Cut(row, ":")
 		switch declared[table] {
@@ -107,9 +106,7 @@ func TestEveryReferenceByNameIsDeclared(t *testing.T) {
 	}
 	fields := func(c *column) []any { return []any{&c.name, &c.cascades} }
 	columns, err := store.Collect(store.ForAll(t.Context()), dbtest.OpenSQLite(t, t.TempDir()), fields, columnsInSchema)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	looksLikeReference := regexp.MustCompile(`[._]((group|team|role|device_type)(_id)?s?|types)$`)
 	for _, c := range columns {
 		if looksLikeReference.MatchString(c.name) && !c.cascades && !declared[c.name] {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -57,34 +58,27 @@ func (s *faultyStore) Delete(ctx context.Context, id auth.OrgID, name tsdb.Name)
 	return s.Database.Delete(ctx, id, name)
 }
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 func newWorld(t *testing.T, profile string) *world {
 	t.Parallel()
 	base, e, ctx := registrytest.New(t), remotetest.Open(t), t.Context()
 	r, db, log := base.Registry, base.DB, base.Log
 	w := &world{t: t, ctx: iam.ForOrg(ctx, org), topic: "iot-2/type/pump/id/b/evt/s/fmt/json"}
-	must(r.Orgs.CreateOrg(ctx, admin, records.Org{ID: org, Profile: profile}))
+	require.Value(r.Orgs.CreateOrg(ctx, admin, records.Org{ID: org, Profile: profile}))
 	typ := records.DeviceType{Org: org, ID: "pump"}
 	if profile == records.ProfilePlain {
 		w.topic, typ.Mapping = "site/b/data", &mapping.Mapping{Events: []string{"site/{device}/data"}, Register: 10}
 	}
-	must(r.Devices.CreateDeviceType(ctx, admin, typ))
+	require.Value(r.Devices.CreateDeviceType(ctx, admin, typ))
 	sealer := func(ctx context.Context, id auth.OrgID) (tsdb.Sealer, error) { return base.Ring.Sealer(ctx, id) }
-	w.series = &faultyStore{Database: must(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: sealer}))}
-	t.Cleanup(func() { w.check(w.series.Close()) })
+	w.series = &faultyStore{Database: require.Value(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: sealer}))}
+	t.Cleanup(func() { require.OK(t, w.series.Close()) })
 	alerts := alert.New(alert.Config{DB: db, Ring: base.Ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Log: log})
 	h := history.New(history.Config{DB: db, Access: r.Access, Devices: r.Devices, Engine: e, Store: w.series, Alerts: alerts, Log: log})
 	alarms := alarm.New(alarm.Config{DB: db, Access: r.Access, Devices: r.Devices, Orgs: r.Orgs, History: h, Engine: e, Alerts: alerts, Log: log})
 	h.Observe = alarms.Observe
 	remotetest.Run(t, h.Run)
-	must(h.Configure(ctx, admin, org, history.Change{Enabled: new(true)}))
-	must(alarms.Create(ctx, admin, org, alarm.Rule{Name: "Warm", Channel: "c", Above: new(8.0)}))
+	require.Value(h.Configure(ctx, admin, org, history.Change{Enabled: new(true)}))
+	require.Value(alarms.Create(ctx, admin, org, alarm.Rule{Name: "Warm", Channel: "c", Above: new(8.0)}))
 	w.Service = New(Config{DB: db, Devices: r.Devices, History: h, Engine: e, Log: log})
 	w.create()
 	return w
@@ -96,22 +90,15 @@ func inBothProfiles(t *testing.T, test func(*world)) {
 	}
 }
 
-func (w *world) check(err error) {
-	w.t.Helper()
-	if err != nil {
-		w.t.Fatal(err)
-	}
-}
-
 func (w *world) create() {
 	_, _, err := w.Devices.CreateDevice(w.ctx, admin, records.Device{Org: org, Type: "pump", ID: "b"})
-	w.check(err)
+	require.OK(w.t, err)
 }
 
-func (w *world) delete() { w.check(w.Devices.DeleteDevice(w.ctx, admin, org, "pump", "b")) }
+func (w *world) delete() { require.OK(w.t, w.Devices.DeleteDevice(w.ctx, admin, org, "pump", "b")) }
 
 func (w *world) exec(statement string) {
-	w.check(w.DB.Update(w.ctx, func(tx *store.Tx) error {
+	require.OK(w.t, w.DB.Update(w.ctx, func(tx *store.Tx) error {
 		_, err := tx.ExecContext(w.ctx, statement, org)
 		return err
 	}))
@@ -120,16 +107,16 @@ func (w *world) exec(statement string) {
 // publish sends a retained event, in a millisecond of its own.
 func (w *world) publish(value int) {
 	time.Sleep(2 * time.Millisecond)
-	m := &engine.Message{Org: org, Topic: must(topic.ParseName(w.topic)), QoS: 1, Retain: true, Payload: fmt.Appendf(nil, `{"c":%d}`, value)}
+	m := &engine.Message{Org: org, Topic: require.Value(topic.ParseName(w.topic)), QoS: 1, Retain: true, Payload: fmt.Appendf(nil, `{"c":%d}`, value)}
 	m.From = auth.Principal{Org: org, Kind: auth.User, ID: "u"}
 	done := make(chan error, 1)
 	w.Engine.Publish(w.ctx, m, func(err error) { done <- err })
-	w.check(<-done)
+	require.OK(w.t, <-done)
 }
 
 func (w *world) awaitRecorder() {
 	recorder := auth.Principal{Org: org, Kind: auth.System, ID: "history"}
-	remotetest.Soon(w.t, "the recorder's queue is empty", func() bool { return must(w.Engine.Stats(w.ctx, recorder)).Queued == 0 })
+	require.Eventually(w.t, 8*time.Second, "the recorder's queue is empty", func() bool { return require.Value(w.Engine.Stats(w.ctx, recorder)).Queued == 0 })
 }
 
 func (w *world) record(value int) {
@@ -139,7 +126,7 @@ func (w *world) record(value int) {
 
 // whileQueued runs fn while an event waits in the recorder's queue.
 func (w *world) whileQueued(value int, fn func()) {
-	w.check(w.History.Paused(w.ctx, org, func() error {
+	require.OK(w.t, w.History.Paused(w.ctx, org, func() error {
 		w.publish(value)
 		fn()
 		return nil
@@ -151,8 +138,8 @@ func (w *world) whileQueued(value int, fn func()) {
 func (w *world) has(want string) {
 	w.t.Helper()
 	var all []string
-	for _, name := range must(w.History.Store.Names(w.ctx, org, "")) {
-		must(w.History.Store.Read(w.ctx, org, name, func(v tsdb.View) error {
+	for _, name := range require.Value(w.History.Store.Names(w.ctx, org, "")) {
+		require.Value(w.History.Store.Read(w.ctx, org, name, func(v tsdb.View) error {
 			return v.Readings(0, time.Now().Add(time.Hour).UnixMilli(), func(points []tsdb.Point) error {
 				for _, p := range points {
 					all = append(all, fmt.Sprint(name.Source, "=", p.Sum))
@@ -161,7 +148,7 @@ func (w *world) has(want string) {
 			})
 		}))
 	}
-	all = append(all, must(w.column(w.ctx, `SELECT source || '=' || state FROM alarm ORDER BY raised_at`))...)
+	all = append(all, require.Value(w.column(w.ctx, `SELECT source || '=' || state FROM alarm ORDER BY raised_at`))...)
 	if got := regexp.MustCompile(`pump:|\d{8}T[\d.]+`).ReplaceAllString(strings.Join(all, " "), ""); got != want {
 		w.t.Fatalf("got %q, want %q", got, want)
 	}
@@ -171,9 +158,9 @@ func (w *world) has(want string) {
 func (w *world) stores(want ...int) {
 	w.t.Helper()
 	got := []int{
-		len(must(w.series.Names(w.ctx, org, ""))),
-		int(must(w.Engine.Stats(w.ctx, auth.Principal{Org: org})).Retained),
-		len(must(w.column(w.ctx, `SELECT id FROM alert WHERE alarm <> ''`))),
+		len(require.Value(w.series.Names(w.ctx, org, ""))),
+		int(require.Value(w.Engine.Stats(w.ctx, auth.Principal{Org: org})).Retained),
+		len(require.Value(w.column(w.ctx, `SELECT id FROM alert WHERE alarm <> ''`))),
 	}
 	if !slices.Equal(got, want) {
 		w.t.Fatalf("channels, retained messages and alerts: %v, want %v", got, want)
@@ -189,13 +176,13 @@ func TestIDIsReusedWhileEventsAreQueued(t *testing.T) {
 			w.create()
 		})
 		w.has("b~=10 b~=11 b~=cleared")
-		w.check(w.finishAll(w.ctx))
+		require.OK(t, w.finishAll(w.ctx))
 		w.stores(1, 0, 1)
 		w.record(12)
 		w.has("b=12 b~=10 b~=11 b~=cleared b=active")
 
-		first := must(w.Devices.Lineages(w.ctx, org)).Of("pump:b")[0]
-		must(w.Erase(w.ctx, admin, org, records.DeviceName{Type: "pump", ID: strings.TrimPrefix(first.FormerName(), "pump:")}))
+		first := require.Value(w.Devices.Lineages(w.ctx, org)).Of("pump:b")[0]
+		require.Value(w.Erase(w.ctx, admin, org, records.DeviceName{Type: "pump", ID: strings.TrimPrefix(first.FormerName(), "pump:")}))
 		w.has("b=12 b=active")
 		w.stores(1, 1, 1)
 	})
@@ -208,7 +195,7 @@ func TestMappingRegistersTheIDAgain(t *testing.T) {
 		w.publish(2)
 	})
 	w.has("b=2 b~=1")
-	if report := must(w.Erase(w.ctx, admin, org, pump)); !strings.Contains(report.Remains[0], "pump:b~") {
+	if report := require.Value(w.Erase(w.ctx, admin, org, pump)); !strings.Contains(report.Remains[0], "pump:b~") {
 		t.Errorf("the earlier device is not named: %q", report.Remains)
 	}
 	w.record(3)
@@ -218,8 +205,8 @@ func TestMappingRegistersTheIDAgain(t *testing.T) {
 func TestQueuedEventsDoNotUndoAnErasure(t *testing.T) {
 	inBothProfiles(t, func(w *world) {
 		w.record(10)
-		w.whileQueued(11, func() { must(w.begin(w.ctx, admin, org, pump)) })
-		w.check(w.finishAll(w.ctx))
+		w.whileQueued(11, func() { require.Value(w.begin(w.ctx, admin, org, pump)) })
+		require.OK(t, w.finishAll(w.ctx))
 		w.stores(0, 0, 0)
 		w.create() // so nothing has registered it again
 		w.record(12)
@@ -240,7 +227,7 @@ func TestFailedErasureIsReportedAndFinishedLater(t *testing.T) {
 	w.create()
 	w.record(1)
 	w.series.onFailedDelete = nil
-	w.check(New(w.Config).finishAll(w.ctx))
+	require.OK(t, New(w.Config).finishAll(w.ctx))
 	w.has("b=1")
 	w.stores(1, 1, 0)
 }
@@ -253,11 +240,11 @@ func TestDeviceDeletedByAnEarlierRelease(t *testing.T) {
 			w.exec(`DELETE FROM device WHERE org = $1`)
 			w.exec(`INSERT INTO tombstone_backfill (org) VALUES ($1)`)
 			if backfilled {
-				w.check(w.finishAll(w.ctx))
+				require.OK(t, w.finishAll(w.ctx))
 			}
 			w.has("b=10 b=active")
 			w.create()
-			w.check(w.finishAll(w.ctx))
+			require.OK(t, w.finishAll(w.ctx))
 			w.record(1)
 			w.has("b=1 b~=10 b~=cleared")
 		})
@@ -275,10 +262,10 @@ func TestReplacementKeepsTheHistory(t *testing.T) {
 	w.create()
 	w.record(10)
 	w.delete()
-	w.check(replace())
+	require.OK(t, replace())
 	w.record(11)
 	w.has("b=10 b=11 b~=1 b=active")
-	must(w.Erase(w.ctx, admin, org, pump))
+	require.Value(w.Erase(w.ctx, admin, org, pump))
 	if err := replace(); errs.CodeOf(err) != errs.Conflict {
 		t.Errorf("after an erasure: %v", err)
 	}
@@ -288,7 +275,7 @@ func TestAlarmsGoWithTheHistoryOfADeletedDevice(t *testing.T) {
 	w := newWorld(t, records.ProfileIoT2)
 	w.record(10)
 	w.delete()
-	w.check(w.History.Delete(w.ctx, admin, org, "pump:b", ""))
+	require.OK(t, w.History.Delete(w.ctx, admin, org, "pump:b", ""))
 	w.has("")
 	w.stores(0, 1, 0)
 }
@@ -304,7 +291,7 @@ func TestSourcesThatResembleStoredNames(t *testing.T) {
 			}
 		}
 		for _, source := range []string{"a/b~20200101T000000.000", "pump:b~20200101T000000.000", "pump:b~x", "~/a"} {
-			must(w.series.Append(w.ctx, org, []tsdb.Reading{{Name: tsdb.Name{Source: source, Channel: "c"}, Time: values[0].Time, Value: 1}}, nil))
+			require.Value(w.series.Append(w.ctx, org, []tsdb.Reading{{Name: tsdb.Name{Source: source, Channel: "c"}, Time: values[0].Time, Value: 1}}, nil))
 		}
 		w.has("a/b~=1 b~=1 b~x=1 ~/a=1")
 	})

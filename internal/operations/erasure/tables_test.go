@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/operations/catalog"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -19,9 +20,7 @@ func TestEveryReferenceToADeviceIsHandled(t *testing.T) {
 		AND NOT EXISTS (SELECT 1 FROM pragma_foreign_key_list(m.name) f WHERE f."table" = 'device' AND f.on_delete = 'CASCADE')`
 	s := New(Config{DB: dbtest.OpenSQLite(t, t.TempDir())})
 	tables, err := s.column(store.ForAll(t.Context()), q)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	for _, table := range tables {
 		declared := func(rows resource.DeviceRows) bool {
 			return rows.Table == table && (rows.Erase != nil || rows.Note != "")

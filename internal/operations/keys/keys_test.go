@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/registry"
@@ -27,13 +28,6 @@ import (
 )
 
 func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
-
-func noError(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // A pair is two nodes with one database. The second fails at the step that fault names.
 type pair struct {
@@ -56,20 +50,20 @@ func newPair(t *testing.T) *pair {
 	p := &pair{t: t, dirs: [2]string{t.TempDir(), t.TempDir()}}
 	db := dbtest.Open(t, p.dirs[0])
 	ring, err := keyring.OpenWith(ctx, keyring.NewMaster(p.dirs[0], keyservice.Services{}), db)
-	noError(t, err)
+	require.OK(t, err)
 	_, err = audit.Open(ctx, db, ring)
-	noError(t, err)
+	require.OK(t, err)
 	authority, err := ca.Open(ctx, db, ring)
-	noError(t, err)
+	require.OK(t, err)
 	r := registry.New(registry.Config{DB: db, Ring: ring, Issuer: authority, Log: log})
 	p.registry = r
 	p.first, err = r.Bootstrap(ctx)
-	noError(t, err)
+	require.OK(t, err)
 	p.admin = iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: p.first.Administrator.ID}, Admin: true}
 	shared, err := ring.Master().Share()
-	noError(t, err)
+	require.OK(t, err)
 	p.second = keyring.NewMaster(p.dirs[1], keyservice.Services{})
-	noError(t, p.second.Install(ctx, shared))
+	require.OK(t, p.second.Install(ctx, shared))
 	alerts := alert.New(alert.Config{DB: db, Ring: ring, Access: r.Access, Members: r.Members, People: r.People, Log: log})
 	p.Service = New(Config{DB: db, Ring: ring, Log: log, MayTakeKeys: r.People.MayTakeKeys, Access: r.Access, Alerts: alerts, Topology: p})
 	return p
@@ -77,7 +71,7 @@ func newPair(t *testing.T) *pair {
 
 func giveCredential(t *testing.T) {
 	dir := t.TempDir()
-	noError(t, os.WriteFile(filepath.Join(dir, credential.Name), []byte(strings.Repeat("k", 32)), 0o600))
+	require.OK(t, os.WriteFile(filepath.Join(dir, credential.Name), []byte(strings.Repeat("k", 32)), 0o600))
 	t.Setenv("CREDENTIALS_DIRECTORY", dir)
 }
 
@@ -127,7 +121,7 @@ func (f faulty) Apply(ctx context.Context, u keyring.Update) error {
 }
 
 func (p *pair) count(query string) (n int) {
-	noError(p.t, p.DB.View(store.ForAll(p.t.Context()), func(tx *store.Tx) error { return tx.QueryRowContext(p.t.Context(), query).Scan(&n) }))
+	require.OK(p.t, p.DB.View(store.ForAll(p.t.Context()), func(tx *store.Tx) error { return tx.QueryRowContext(p.t.Context(), query).Scan(&n) }))
 	return n
 }
 
@@ -135,16 +129,16 @@ func (p *pair) count(query string) (n int) {
 func (p *pair) checkRestart(sealed *[][]byte) {
 	ctx := p.t.Context()
 	s, err := p.Ring.Sealer(ctx, p.first.Org.ID)
-	noError(p.t, err)
+	require.OK(p.t, err)
 	*sealed = append(*sealed, s.Seal(nil, []byte("text"), nil))
 	for _, dir := range p.dirs {
 		ring, err := keyring.OpenWith(ctx, keyring.NewMaster(dir, keyservice.Services{}), p.DB)
-		noError(p.t, err)
+		require.OK(p.t, err)
 		s, err := ring.Sealer(ctx, p.first.Org.ID)
-		noError(p.t, err)
+		require.OK(p.t, err)
 		for _, message := range *sealed {
 			_, err := s.Open(nil, message, nil)
-			noError(p.t, err)
+			require.OK(p.t, err)
 		}
 	}
 }
@@ -182,14 +176,14 @@ func TestFaultAtEachStepLosesNothing(t *testing.T) {
 			}
 			p.checkRestart(&sealed)
 			s, err := p.Status(t.Context(), p.admin)
-			noError(t, err)
+			require.OK(t, err)
 			problems := strings.Join(s.Problems, "\n")
 			if s.Generations != c.generations || !strings.Contains(problems, c.problem) || (problems == "") != (c.problem == "") {
 				t.Errorf("after the fault: %+v", s)
 			}
 
 			s, err = p.Protect(t.Context(), p.admin, credential)
-			noError(t, err)
+			require.OK(t, err)
 			p.checkRestart(&sealed)
 			recorded := p.count(`SELECT COUNT(*) FROM audit_search WHERE action = 'encryption.rotate'`)
 			if len(s.Problems) > 0 || s.Protection != credential || recorded != c.generations {
@@ -203,10 +197,10 @@ func TestRotationNeverRemovesAProtection(t *testing.T) {
 	giveCredential(t)
 	p := newPair(t)
 	u, _, err := p.second.NewUpdate(&credential) // the leader has missed this
-	noError(t, err)
-	noError(t, p.second.Apply(t.Context(), u))
+	require.OK(t, err)
+	require.OK(t, p.second.Apply(t.Context(), u))
 	_, err = p.Rotate(t.Context(), p.admin)
-	noError(t, err)
+	require.OK(t, err)
 	if got, err := keyring.ReadProtection(p.dirs[1]); got != credential {
 		t.Errorf("%v, %v", got, err)
 	}
@@ -252,7 +246,7 @@ func TestLostKeyServiceRaisesAnAlert(t *testing.T) {
 		time.Sleep(30 * 365 * 24 * time.Hour) // the certificate authority refuses the year 2000
 		p := newPair(t)
 		_, err := p.Protect(t.Context(), p.admin, credential)
-		noError(t, err)
+		require.OK(t, err)
 		go p.Run(t.Context())
 		alertsAfter := func(d time.Duration) int {
 			time.Sleep(d)
@@ -260,7 +254,7 @@ func TestLostKeyServiceRaisesAnAlert(t *testing.T) {
 			return p.count(`SELECT COUNT(*) FROM alert WHERE rule = 'encryption.locked'`)
 		}
 		healthy := alertsAfter(3 * watchEvery)
-		noError(t, os.RemoveAll(os.Getenv("CREDENTIALS_DIRECTORY")))
+		require.OK(t, os.RemoveAll(os.Getenv("CREDENTIALS_DIRECTORY")))
 		if got := [3]int{healthy, alertsAfter(watchEvery), alertsAfter(watchEvery)}; got != [3]int{0, 0, 1} {
 			t.Errorf("alerts while it works, after one failure and after two: %v", got)
 		}
@@ -273,12 +267,12 @@ func TestStandbyGetsKeysBeforeTheirData(t *testing.T) {
 	ctx, org := t.Context(), p.first.Org.ID
 	sealerOf := func(ring *keyring.Ring) *keyring.Sealer {
 		s, err := ring.Sealer(ctx, org)
-		noError(t, err)
+		require.OK(t, err)
 		return s
 	}
 	replicate := func() *keyring.Sealer {
 		ring, err := keyring.OpenWith(ctx, keyring.NewMaster(p.dirs[1], keyservice.Services{}), p.DB)
-		noError(t, err)
+		require.OK(t, err)
 		return sealerOf(ring)
 	}
 	opensNew := func(s *keyring.Sealer) bool {

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"pgregory.net/rapid"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
@@ -26,9 +27,7 @@ const gadgetAPI = `{"paths": {"/orgs/{org}/gadgets/{name}": {"delete": {}, "put"
 
 func gadgets(t testing.TB) []*kind {
 	kinds, err := newKinds([]resource.Section{{Name: "gadgets", Path: "/gadgets", Key: "name", Noun: "gadget", JSON: "spec"}}, []byte(gadgetAPI))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	return kinds
 }
 
@@ -64,9 +63,7 @@ func TestDumpReadsBack(t *testing.T) {
 			"spec":  string(encode(rapid.MapOf(text, text).Draw(t, "spec"))),
 			"parts": []any{map[string]any{"label": text.Draw(t, "part"), "weight": rapid.Float64().Draw(t, "weight")}},
 		}))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 	})
 }
 
@@ -87,9 +84,7 @@ func FuzzDocument(f *testing.F) {
 func TestLoadFolder(t *testing.T) {
 	const text = "gadgets:\n- name: Kühlung\n  spec: {file: ..\\templates\\t.yaml}\n  label: {env: LABEL}\n"
 	windows, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(strings.ReplaceAll(text, "\n", "\r\n"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	t.Chdir(t.TempDir())
 	err = os.CopyFS("config", fstest.MapFS{
 		"plant/A.YML":        {Data: []byte(windows)},
@@ -99,9 +94,7 @@ func TestLoadFolder(t *testing.T) {
 		".github/check.yaml": {Data: []byte("on: push")},
 		"README.md":          {Data: []byte("# Ours")},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	got, err := Load([]string{"./config/", "-"}, strings.NewReader("name: n"), strings.ToLower)
 	want := Input{
 		Files:  map[string]string{"config/plant/A.YML": text, "config/legacy.yaml": "# Kühlung", "stdin": "name: n"},
@@ -128,9 +121,7 @@ func TestLoadFollowsLinks(t *testing.T) {
 		"current":                 {Data: []byte("mount"), Mode: fs.ModeSymlink},
 		"broken/sub":              {Data: []byte("missing"), Mode: fs.ModeSymlink},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	got, err := Load([]string{"current"}, nil, os.Getenv)
 	want := map[string]string{"current/a.yaml": "name: a", "current/sub/b.yaml": "name: b"}
 	if err != nil || !reflect.DeepEqual(got.Files, want) {

@@ -4,6 +4,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -46,9 +47,7 @@ func TestOperatorSeesNoKeyOfAStranger(t *testing.T) {
 	system := iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}
 	operator := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "operator"}, Admin: true}
 	o, err := s.CreateOrg(t.Context(), system, records.Org{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	for want, actor := range map[string]iam.Actor{"meter:1": system, "": operator} {
 		got := s.hideKeys(t.Context(), actor, []health.Partition{{Org: string(o.ID), HotKey: "meter:1", HotPercent: 90}})[0]
 		if got.HotKey != want || got.KeyHidden != (want == "") {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/operations/catalog"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -42,9 +43,7 @@ func TestEveryReferenceToAPersonIsHandled(t *testing.T) {
 		columns, err = store.Column[string](ctx, tx, q)
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	handled := map[string]bool{}
 	for _, h := range catalog.PersonRows {
 		for _, word := range regexp.MustCompile(`\w+`).FindAllString(h.Where+" "+h.Export, -1) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -29,11 +30,11 @@ func TestAlertHoldsUntilTheQueueHasDrained(t *testing.T) {
 	a := warning{q, engine.HalfFull}.alert()
 	a.Subject = alert.StoredSubject(a.Subject)
 	half := s.filledTo(40)
-	if !must(half(t.Context(), a)) || must(s.filledTo(80)(t.Context(), a)) {
+	if !require.Value(half(t.Context(), a)) || require.Value(s.filledTo(80)(t.Context(), a)) {
 		t.Error("at 45%, only the alert about a half full queue holds")
 	}
 	a.Org = "other0"
-	if must(half(t.Context(), a)) {
+	if require.Value(half(t.Context(), a)) {
 		t.Error("the alert about a queue that is gone holds")
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -22,9 +23,9 @@ func TestEngineOutage(t *testing.T) {
 	base := registrytest.New(t)
 	local := remotetest.Open(t)
 	r := base.Registry
-	must(r.Orgs.CreateOrg(ctx, root, records.Org{ID: org, Profile: records.ProfilePlain}))
+	require.Value(r.Orgs.CreateOrg(ctx, root, records.Org{ID: org, Profile: records.ProfilePlain}))
 	sessionID := engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.User, ID: "u"}}
-	must(local.Claim(ctx, engine.Claim{ID: sessionID, Expiry: time.Hour, Sink: sink{engine.NewSignals()}}))
+	require.Value(local.Claim(ctx, engine.Claim{ID: sessionID, Expiry: time.Hour, Sink: sink{engine.NewSignals()}}))
 	host, client := remotetest.Away(t, local)
 	s := &Service{
 		DB:        base.DB,
@@ -37,8 +38,8 @@ func TestEngineOutage(t *testing.T) {
 	}
 	remotetest.Run(t, s.FollowPolicy)
 	host.Recover(t)
-	remotetest.Soon(t, "the policy applies", func() (drops bool) {
-		must(0, local.EachQueue(ctx, org, func(q engine.Queue) { drops = q.DropOldest }))
+	require.Eventually(t, 8*time.Second, "the policy applies", func() (drops bool) {
+		require.Value(0, local.EachQueue(ctx, org, func(q engine.Queue) { drops = q.DropOldest }))
 		return drops
 	})
 }
@@ -48,10 +49,3 @@ func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 type sink struct{ *engine.Signals }
 
 func (sink) Deliver(*engine.Message, engine.Delivery) {}
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}

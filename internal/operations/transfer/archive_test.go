@@ -6,6 +6,8 @@ import (
 	"maps"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 var smallExport = map[string]string{
@@ -31,13 +33,9 @@ func packed(t testing.TB, name, content string) []byte {
 		if err == nil {
 			_, err = f.Write([]byte(content))
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 	}
-	if err := w.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, w.Close())
 	return out.Bytes()
 }
 
@@ -45,9 +43,7 @@ func open(file []byte) (*Archive, error) { return Open(bytes.NewReader(file), in
 
 func TestOpenSaysWhatIsNotImported(t *testing.T) {
 	a, err := open(packed(t, "organisation.jsonl", "\ufeff"+`{"name": "Plant"}`+"\r\n\r\n"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	toDo := strings.Join(a.toDo(false), "\n")
 	for _, want := range []string{"Sign the artifacts (1)", "aggregates of older readings (1)", "later.jsonl"} {
 		if !strings.Contains(toDo, want) {

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/fstest"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // archiveOf returns an export of an earlier release with some files.
@@ -50,9 +52,7 @@ var staff = map[string]string{
 func TestKeysKeepAtMostTheirEffectiveRights(t *testing.T) {
 	t.Parallel()
 	o, err := archiveOf(staff).owners(time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	const unchanged, disabled, all = "false", "true", `["device:read","device:write"]`
 	for maker, want := range map[string]string{
 		"":                   unchanged,

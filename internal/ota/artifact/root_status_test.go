@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/ota/artifact/tuf"
 )
 
@@ -14,10 +15,10 @@ const day = 24 * time.Hour
 func (w *world) addRoot(version int64) string {
 	w.t.Helper()
 	online, err := w.NewKey(w.t.Context(), w.admin, w.org)
-	w.must(err)
+	require.OK(w.t, err)
 	root, err := tuf.NewRoot(version, w.now.Add(100*day), online, ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)))
-	w.must(err)
-	w.must(w.AddRoots(w.t.Context(), w.admin, w.org, root))
+	require.OK(w.t, err)
+	require.OK(w.t, w.AddRoots(w.t.Context(), w.admin, w.org, root))
 	return root
 }
 
@@ -27,11 +28,11 @@ func TestAlertsPrecedeTheRootsExpiry(t *testing.T) {
 	began := w.now
 	for _, step := range []struct{ days, open, all int }{{9, 0, 0}, {11, 1, 1}, {69, 1, 1}, {71, 1, 2}, {94, 1, 3}, {101, 1, 4}, {200, 1, 4}} {
 		w.now = began.Add(time.Duration(step.days) * day)
-		w.must(w.tidy(t.Context()))
+		require.OK(t, w.tidy(t.Context()))
 		w.alerts(step.open, step.all)
 	}
 	w.addRoot(2) // an expired root can be renewed
-	w.must(w.tidy(t.Context()))
+	require.OK(t, w.tidy(t.Context()))
 	w.alerts(0, 4)
 }
 
@@ -42,9 +43,9 @@ func TestDevicesAheadOfTheRootAreNoticed(t *testing.T) {
 		trusted, noted int64
 		alerts         int
 	}{{-1, 0, 0}, {1, 0, 0}, {1 << 30, 0, 0}, {3, 3, 1}, {2, 3, 1}, {90, 1 + maxAhead, 1}} {
-		w.must(w.NoteTrustedRoot(t.Context(), w.org, step.trusted))
+		require.OK(t, w.NoteTrustedRoot(t.Context(), w.org, step.trusted))
 		status, err := w.RootStatus(t.Context(), w.admin, w.org)
-		w.must(err)
+		require.OK(t, err)
 		if status.DeviceVersion != step.noted {
 			t.Fatalf("after a device with root %d: %+v", step.trusted, status)
 		}
@@ -57,9 +58,9 @@ func TestRestoredSignaturesAreNoRollback(t *testing.T) {
 	before, restored := newWorld(t), newWorld(t)
 	version := func(w *world, root string) int64 {
 		p, err := w.Metadata(t.Context(), w.org)
-		w.must(err)
+		require.OK(t, err)
 		v, err := p.Verify(tuf.Trust{Root: root}, w.now)
-		w.must(err)
+		require.OK(t, err)
 		return v.Version
 	}
 	root := before.addRoot(1)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/ota/artifact/blob"
 )
@@ -25,7 +26,7 @@ func image(version string, seed byte, size int) ([]byte, UploadFile) {
 func (w *world) start(f UploadFile) Upload {
 	w.t.Helper()
 	u, err := w.StartUpload(w.t.Context(), w.admin, w.org, f)
-	w.must(err)
+	require.OK(w.t, err)
 	return u
 }
 
@@ -44,12 +45,12 @@ func (w *world) files(pattern string) []string {
 func (w *world) has(version string, content []byte) {
 	w.t.Helper()
 	x, err := w.Get(w.t.Context(), w.admin, w.org, "firmware", version)
-	w.must(err)
+	require.OK(w.t, err)
 	r, err := w.Blobs.Read(w.t.Context(), x.ref(), 0)
-	w.must(err)
+	require.OK(w.t, err)
 	defer r.Close()
 	got, err := io.ReadAll(r)
-	w.must(err)
+	require.OK(w.t, err)
 	if x.State != Available || x.SHA1 == "" || !bytes.Equal(got, content) {
 		w.t.Fatalf("%+v is not available with the pushed content", x)
 	}
@@ -68,12 +69,12 @@ func TestUploadSurvivesRandomCuts(t *testing.T) {
 			}
 			_, err := w.Get(t.Context(), w.admin, w.org, f.Name, f.Version)
 			w.refused(err, "not found")
-			w.must(w.tidy(t.Context()))
+			require.OK(t, w.tidy(t.Context()))
 		}
-		w.must(w.send(u, content))
+		require.OK(t, w.send(u, content))
 		w.has(f.Version, content)
 	}
-	w.must(w.tidy(t.Context()))
+	require.OK(t, w.tidy(t.Context()))
 	if left := w.files("uploads/*"); len(left) > 0 {
 		t.Errorf("parts are left: %v", left)
 	}
@@ -89,7 +90,7 @@ func TestUploadNeverMixesFiles(t *testing.T) {
 
 	w.refused(w.send(u, earlier[:100_000]), "broke off") // the file changes while it is sent
 	w.refused(w.send(w.start(laterFile), later), "has the SHA-256")
-	w.must(w.send(w.start(laterFile), later))
+	require.OK(t, w.send(w.start(laterFile), later))
 	w.has("1", later)
 	_, err := w.StartUpload(t.Context(), w.admin, w.org, earlierFile)
 	w.refused(err, "immutable")
@@ -130,11 +131,11 @@ func TestUploadOvertakesAStalledRequest(t *testing.T) {
 		result <- err
 	}()
 	_, err := link.Write(content[:50_000])
-	w.must(err)
+	require.OK(t, err)
 	w.refused(w.send(u, content[:120_000]), "broke off")
-	w.must(link.Close())
+	require.OK(t, link.Close())
 	w.refused(<-result, "another request has moved")
-	w.must(w.send(w.start(f), content))
+	require.OK(t, w.send(w.start(f), content))
 	w.has("1", content)
 }
 
@@ -142,20 +143,20 @@ func TestUploadAsksAgainForLostParts(t *testing.T) {
 	w := newWorld(t)
 	content, f := image("1", 1, 400_000)
 	w.refused(w.send(w.start(f), content[:100_000]), "broke off")
-	w.must(os.RemoveAll(filepath.Join(w.dir, "uploads"))) // as in a restored backup
+	require.OK(t, os.RemoveAll(filepath.Join(w.dir, "uploads"))) // as in a restored backup
 	for _, cut := range []int{100_000, 200_000} {
 		w.refused(w.send(w.start(f), content[:cut]), "broke off")
 	}
 	second := w.files("uploads/*.100000")[0]
 	sealed, err := os.ReadFile(second)
-	w.must(err)
+	require.OK(t, err)
 	if bytes.Contains(sealed, content[100_000:100_032]) {
 		t.Error("a part is stored in the clear")
 	}
 	sealed[500]++
-	w.must(os.WriteFile(second, sealed, 0o600))
+	require.OK(t, os.WriteFile(second, sealed, 0o600))
 	w.refused(w.send(w.start(f), content), "continue the upload at byte 100000")
-	w.must(w.send(w.start(f), content))
+	require.OK(t, w.send(w.start(f), content))
 	w.has("1", content)
 }
 
@@ -171,11 +172,11 @@ func TestUploadsCountAgainstTheQuotaUntilTheyExpire(t *testing.T) {
 	w.refused(err, "unfinished uploads would take 400000 bytes")
 
 	w.now = w.now.Add(keepUpload)
-	w.must(w.tidy(t.Context()))
+	require.OK(t, w.tidy(t.Context()))
 	if used, err := w.Bytes(t.Context(), w.org); used != 0 || err != nil || len(w.files("uploads/*")) > 0 {
 		t.Errorf("an expired upload takes %d bytes in %v: %v", used, w.files("uploads/*"), err)
 	}
-	w.must(w.send(w.start(secondFile), second))
+	require.OK(t, w.send(w.start(secondFile), second))
 }
 
 func TestPushingAgainRepairs(t *testing.T) {
@@ -189,9 +190,9 @@ func TestPushingAgainRepairs(t *testing.T) {
 			w, twin := newWorld(t), f
 			twin.Version = "2" // shares the stored file
 			for _, version := range []UploadFile{f, twin, f} {
-				w.must(w.send(w.start(version), content))
+				require.OK(t, w.send(w.start(version), content))
 			}
-			w.must(harm(w.files(string(w.org) + "/*")[0]))
+			require.OK(t, harm(w.files(string(w.org) + "/*")[0]))
 			_, err := w.Blobs.Read(t.Context(), twin.in(w.org).ref(), 0)
 			w.refused(w.unreadable(t.Context(), twin.in(w.org), err), "push it again")
 			w.alerts(1, 1)
@@ -199,7 +200,7 @@ func TestPushingAgainRepairs(t *testing.T) {
 			if err := w.send(w.start(f), content); errs.CodeOf(err) != errs.Conflict {
 				t.Fatalf("the last byte alone gave %v", err)
 			}
-			w.must(w.send(w.start(f), content))
+			require.OK(t, w.send(w.start(f), content))
 			w.has("1", content)
 			w.has("2", content)
 			w.alerts(0, 1)

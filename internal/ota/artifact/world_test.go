@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
@@ -36,7 +37,7 @@ func newWorld(t *testing.T) *world {
 	w := &world{t: t, dir: base.Dir + "/artifacts", now: time.Now(), admin: iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: "tester"}, Admin: true}}
 	db, log, ring := base.DB, base.Log, base.Ring
 	blobs, err := blob.Open(w.dir, ring)
-	w.must(err)
+	require.OK(t, err)
 	r := base.Registry
 	alerts := alert.New(alert.Config{
 		DB:           db,
@@ -52,7 +53,7 @@ func newWorld(t *testing.T) *world {
 		Access: r.Access, Devices: r.Devices, Orgs: r.Orgs, OrgLimits: r.Limits, Verifier: r.Verifier,
 		Blobs: blobs, Alerts: alerts, Log: log,
 		Now: func() time.Time { return w.now }, Restored: func(auth.OrgID) time.Time { return w.restored }})
-	w.must(db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+	require.OK(t, db.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 		_, err := tx.ExecContext(ctx, `INSERT INTO person (id, name, admin, created_at) VALUES ('tester', 'Tester', FALSE, 1)`)
 		return err
 	}))
@@ -63,15 +64,8 @@ func newWorld(t *testing.T) *world {
 func (w *world) newOrg() auth.OrgID {
 	w.t.Helper()
 	o, err := w.Orgs.CreateOrg(w.t.Context(), w.admin, records.Org{Name: "Test", Profile: records.ProfileIoT2})
-	w.must(err)
+	require.OK(w.t, err)
 	return o.ID
-}
-
-func (w *world) must(err error) {
-	w.t.Helper()
-	if err != nil {
-		w.t.Fatal(err)
-	}
 }
 
 func (w *world) refused(err error, want string) {
@@ -86,7 +80,7 @@ func (w *world) alerts(open, all int) {
 	w.t.Helper()
 	for state, want := range map[string]int{alert.Open: open, "": all} {
 		got, err := w.Alerts.Alerts(w.t.Context(), w.admin, w.org, state, "", 100)
-		w.must(err)
+		require.OK(w.t, err)
 		if len(got) != want {
 			w.t.Fatalf("alerts in state %q: %+v, want %d", state, got, want)
 		}

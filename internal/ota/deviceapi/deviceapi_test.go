@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -69,7 +70,7 @@ func TestDeviceGetsOnlyWhatItIsOffered(t *testing.T) {
 		t.Error("clients that send credentials only when asked are not asked")
 	}
 
-	w.must(w.registry.Devices.DeleteDevice(t.Context(), w.admin, f.org, "pump", "a"))
+	require.OK(t, w.registry.Devices.DeleteDevice(t.Context(), w.admin, f.org, "pump", "a"))
 	w.expect(f.basic("a"), base+"/files/fw/2", "", http.StatusUnauthorized, "")
 }
 
@@ -85,7 +86,7 @@ func TestDownloadToken(t *testing.T) {
 	w := newWorld(t)
 	f, other := w.newFleet("Plant"), w.newFleet("Other")
 	created, token, err := w.Artifacts.CreateToken(t.Context(), w.admin, f.org, artifact.TokenTerms{Names: "fw@1"})
-	w.must(err)
+	require.OK(t, err)
 	bearer, base := "Bearer "+token.Reveal(), "GET /ota/"+string(f.org)
 
 	w.expect(bearer, base+"/files/fw/1", "", http.StatusOK, content(f.org, "1"))
@@ -93,7 +94,7 @@ func TestDownloadToken(t *testing.T) {
 	w.expect(bearer, base+"/update/fw", "", http.StatusForbidden, "a device's own token")
 	w.expect(bearer, "GET /ota/"+string(other.org)+"/files/fw/1", "", http.StatusUnauthorized, "")
 
-	w.must(w.Artifacts.DeleteToken(t.Context(), w.admin, f.org, created.ID))
+	require.OK(t, w.Artifacts.DeleteToken(t.Context(), w.admin, f.org, created.ID))
 	w.expect(bearer, base+"/files/fw/1", "", http.StatusUnauthorized, "")
 }
 
@@ -101,9 +102,9 @@ func TestDownloadToken(t *testing.T) {
 func (w *world) seen(f fleet) string {
 	w.t.Helper()
 	ctx := iam.ForOrg(w.t.Context(), f.org)
-	w.must(w.Presence.Write(ctx))
+	require.OK(w.t, w.Presence.Write(ctx))
 	var ids []string
-	w.must(w.Presence.DB.View(ctx, func(tx *store.Tx) error {
+	require.OK(w.t, w.Presence.DB.View(ctx, func(tx *store.Tx) error {
 		selection, err := w.registry.Devices.WholeOrg(f.org).Select(ctx, tx, selector.Selector{Where: `last_seen > "1d ago"`})
 		if err != nil {
 			return err
@@ -128,7 +129,7 @@ func TestRequestForUpdatesCountsAsSeen(t *testing.T) {
 		}
 	}
 	_, download, err := w.Artifacts.CreateToken(t.Context(), w.admin, f.org, artifact.TokenTerms{Names: "fw@1"})
-	w.must(err)
+	require.OK(t, err)
 	w.expect("Bearer "+download.Reveal(), plain+"/files/fw/1", "", http.StatusOK, "")
 	w.expect("TargetToken wrong-token", hawkBit+"a", "", http.StatusUnauthorized, "")
 	expectSeen("")
@@ -139,14 +140,14 @@ func TestRequestForUpdatesCountsAsSeen(t *testing.T) {
 	expectSeen("a b")
 
 	_, _, err = w.registry.Devices.CreateDevice(t.Context(), w.admin, records.Device{Org: f.org, Type: "pump", ID: "c"})
-	w.must(err)
+	require.OK(t, err)
 	_, shared, err := w.Artifacts.CreateToken(t.Context(), w.admin, f.org, artifact.TokenTerms{Gateway: true})
-	w.must(err)
+	require.OK(t, err)
 	w.expect("GatewayToken "+shared.Reveal(), hawkBit+"c", "", http.StatusOK, "")
 	expectSeen("a b c")
 
 	connections, err := w.Presence.Count(t.Context(), w.admin, f.org, presence.Filter{})
-	w.must(err)
+	require.OK(t, err)
 	if connections != 0 {
 		t.Errorf("presence has %d connections", connections)
 	}

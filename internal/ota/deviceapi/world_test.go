@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -36,23 +37,16 @@ type world struct {
 	admin    iam.Actor
 }
 
-func (w *world) must(err error) {
-	w.t.Helper()
-	if err != nil {
-		w.t.Fatal(err)
-	}
-}
-
 func newWorld(t *testing.T) *world {
 	w := &world{t: t}
 	ctx := t.Context()
 	base := registrytest.New(t)
 	db, log, ring := base.DB, base.Log, base.Ring
 	blobs, err := blob.Open(base.Dir+"/artifacts", ring)
-	w.must(err)
+	require.OK(t, err)
 	r := base.Registry
 	first, err := r.Bootstrap(ctx)
-	w.must(err)
+	require.OK(t, err)
 	w.registry = r
 	w.admin = iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: first.Administrator.ID}, Admin: true}
 
@@ -87,23 +81,23 @@ func content(org auth.OrgID, version string) string {
 func (w *world) newFleet(name string) fleet {
 	ctx := w.t.Context()
 	org, err := w.registry.Orgs.CreateOrg(ctx, w.admin, records.Org{Name: name, Profile: records.ProfileIoT2})
-	w.must(err)
+	require.OK(w.t, err)
 	f := fleet{org: org.ID, tokens: map[string]string{}}
 	_, err = w.registry.Devices.CreateDeviceType(ctx, w.admin, records.DeviceType{Org: f.org, ID: "pump"})
-	w.must(err)
+	require.OK(w.t, err)
 	for _, id := range []string{"a", "b"} {
 		_, token, err := w.registry.Devices.CreateDevice(ctx, w.admin, records.Device{Org: f.org, Type: "pump", ID: id})
-		w.must(err)
+		require.OK(w.t, err)
 		f.tokens[id] = token.Reveal()
 	}
 	for _, version := range []string{"1", "2"} {
 		file := content(f.org, version)
 		x := artifact.Artifact{Org: f.org, Name: "fw", Version: version, Size: int64(len(file)), SHA256: fmt.Sprintf("%x", sha256.Sum256([]byte(file)))}
 		_, err := w.Artifacts.Push(ctx, w.admin, x, strings.NewReader(file))
-		w.must(err)
+		require.OK(w.t, err)
 	}
 	started, err := w.Rollouts.Start(ctx, w.admin, f.org, rollout.Plan{Artifact: "fw@2", Devices: []string{"pump:a"}})
-	w.must(err)
+	require.OK(w.t, err)
 	f.rollout = started.ID
 	return f
 }
@@ -126,7 +120,7 @@ func (w *world) expect(authorization, request, body string, status int, part str
 func (w *world) expectRunning(f fleet, version string) {
 	w.t.Helper()
 	targets, _, err := w.Rollouts.Targets(w.t.Context(), w.admin, f.org, f.rollout, "", iam.Page{Limit: 10})
-	w.must(err)
+	require.OK(w.t, err)
 	if len(targets) != 1 || targets[0].Runs != version {
 		w.t.Errorf("the rollout has %+v, want one device that runs %q", targets, version)
 	}

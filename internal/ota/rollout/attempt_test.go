@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 )
 
@@ -18,7 +19,7 @@ var attempts = map[string]func(*world){
 		if second <= first { // Zephyr would report on the same action again at once, for ever
 			w.t.Errorf("action %d follows %d", second, first)
 		}
-		w.must(w.fetch(0, "2"))
+		require.OK(w.t, w.fetch(0, "2"))
 		w.closes(0, first, "") // a repetition proves nothing either
 		w.shows(0, "updating")
 		w.closes(0, second, "")
@@ -44,7 +45,7 @@ var attempts = map[string]func(*world){
 		w.connects(0, true)
 		w.start("2", Plan{Fallback: "1"})
 		w.after(0, "updating:1")
-		w.must(w.fetch(0, "2"))
+		require.OK(w.t, w.fetch(0, "2"))
 		w.exec(`UPDATE management_target SET status = 0`)
 		w.after(0, "updating:1")
 		w.exec(`UPDATE management_target SET status = $1`, int(mgmt.TimedOut))
@@ -58,7 +59,7 @@ var attempts = map[string]func(*world){
 		w.start("2", Plan{})
 		for range 2 * maxTries {
 			action := w.ddi(0).Install.ID
-			w.must(w.request(0, "2"))
+			require.OK(w.t, w.request(0, "2"))
 			w.restart()
 			w.closes(0, action, "Download failed: Transferred a partial file")
 			w.after(0, "running 1 [updating:1")
@@ -70,7 +71,7 @@ var attempts = map[string]func(*world){
 		reasons := []string{"Download failed: Failure when receiving data", "ERROR channel_curl.c : Channel get operation failed (18): 'Transferred a partial file'"}
 		for _, reason := range reasons {
 			action := w.ddi(0).Install.ID
-			w.must(w.fetch(0, "2"))
+			require.OK(w.t, w.fetch(0, "2"))
 			w.closes(0, action, reason)
 			w.after(0, "running 1 [updating:1")
 		}
@@ -78,7 +79,7 @@ var attempts = map[string]func(*world){
 	"a power cut frees the slot, and the download starts again": func(w *world) {
 		w.start("2", Plan{Soak: "0s"})
 		w.polls(0, "1", "2")
-		w.must(w.request(0, "2"))
+		require.OK(w.t, w.request(0, "2"))
 		w.after(2*time.Hour, "running 1 [waiting:4]")
 		w.shows(0, "did not finish the download within 1h (try 1 of 5)")
 		w.installs(0, "1", "2", "")
@@ -90,7 +91,7 @@ var attempts = map[string]func(*world){
 		w.installs(0, "1", "2", "")
 		for range maxTries + 1 {
 			w.polls(1, "1", "2")
-			w.must(w.request(1, "2"))
+			require.OK(w.t, w.request(1, "2"))
 		}
 		w.after(0, "halted 1 [failed:1 healthy:1 waiting:2] device 1: broke the download off; the image may not be for this device (5 times)")
 		w.order(Control{Do: "resume"})
@@ -101,7 +102,7 @@ var attempts = map[string]func(*world){
 		w.start("2", Plan{})
 		for range maxTries {
 			action := w.ddi(0).Install.ID
-			w.must(w.request(0, "2"))
+			require.OK(w.t, w.request(0, "2"))
 			w.closes(0, action, "HW compatibility not found")
 		}
 		w.after(0, "halted 1 [failed:1 waiting:3] device 0: HW compatibility not found (5 times)")
@@ -120,15 +121,15 @@ var attempts = map[string]func(*world){
 		w.start("2", Plan{})
 		w.ddi(0)
 		for range maxTries {
-			w.must(w.fetch(0, "2"))
+			require.OK(w.t, w.fetch(0, "2"))
 		}
-		w.must(w.request(0, "2"))
+		require.OK(w.t, w.request(0, "2"))
 		w.after(0, "downloaded the file 5 times without installing it")
 	},
 	"a late success is followed": func(w *world) {
 		w.start("2", Plan{MaxFailures: "1", Soak: "0s"})
 		action := w.ddi(0).Install.ID
-		w.must(w.fetch(0, "2"))
+		require.OK(w.t, w.fetch(0, "2"))
 		w.after(2*time.Hour, "running 1 [failed:1")
 		w.closes(0, w.ddi(0).Install.ID, "")
 		w.after(0, "healthy:1")
@@ -139,13 +140,13 @@ var attempts = map[string]func(*world){
 	"a late success is sent back": func(w *world) {
 		w.start("2", Plan{Fallback: "1"})
 		w.ddi(0)
-		w.must(w.fetch(0, "2"))
+		require.OK(w.t, w.fetch(0, "2"))
 		w.after(2*time.Hour, "halted")
 		w.order(Control{Do: "back"})
 		w.after(100*time.Hour, "rolled_back")
 		w.closes(0, w.ddi(0).Install.ID, "")
 		back := w.ddi(0).Install
-		w.must(w.fetch(0, back.Version))
+		require.OK(w.t, w.fetch(0, back.Version))
 		w.closes(0, back.ID, "")
 		w.after(0, "rolled_back 1 [reverted:1 skipped:3]")
 		w.shows(0, "reverted 1")
@@ -153,14 +154,14 @@ var attempts = map[string]func(*world){
 	"a silent device that asks for the withdrawn file again is told to cancel": func(w *world) {
 		w.start("2", Plan{})
 		action := w.ddi(0).Install.ID
-		w.must(w.fetch(0, "2"))
+		require.OK(w.t, w.fetch(0, "2"))
 		w.after(2*time.Hour, "halted")
 		w.order(Control{Do: "back"})
 		w.refused(w.fetch(0, "2"), "no rollout offers")
 		if o := w.ddi(0); o.Cancel != action || o.Install.ID != 0 {
 			w.t.Fatalf("got %+v", o)
 		}
-		w.must(w.Cancelled(w.t.Context(), w.device(0), action))
+		require.OK(w.t, w.Cancelled(w.t.Context(), w.device(0), action))
 		if o := w.ddi(0); o.Cancel != 0 {
 			w.t.Errorf("got %+v", o)
 		}
@@ -171,7 +172,7 @@ var attempts = map[string]func(*world){
 		var owed [3]int64
 		for i := range owed {
 			owed[i] = w.ddi(i).Install.ID
-			w.must(w.fetch(i, "2"))
+			require.OK(w.t, w.fetch(i, "2"))
 		}
 		w.order(Control{Do: "cancel"})
 		w.start("3", Plan{Phases: "100%"})
@@ -208,10 +209,10 @@ var attempts = map[string]func(*world){
 		w.closes(0, asked.Confirm.ID, "")
 		w.shows(0, "waiting")
 		asked = w.ddi(0)
-		w.must(w.Confirm(ctx, w.device(0), asked.Confirm.ID, false, "in use"))
+		require.OK(w.t, w.Confirm(ctx, w.device(0), asked.Confirm.ID, false, "in use"))
 		w.shows(0, "waiting  declined the update: in use")
 		w.refused(w.Confirm(ctx, w.device(1), asked.Confirm.ID, true, ""), "not asked")
-		w.must(w.Confirm(ctx, w.device(0), w.ddi(0).Confirm.ID, true, ""))
+		require.OK(w.t, w.Confirm(ctx, w.device(0), w.ddi(0).Confirm.ID, true, ""))
 		if o := w.ddi(0); o.Install.ID != asked.Confirm.ID || o.Confirm.ID != 0 {
 			w.t.Errorf("got %+v", o)
 		}

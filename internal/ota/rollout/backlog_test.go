@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -37,7 +38,7 @@ func (w *world) drain() {
 		w.restart()
 		w.atOnce, w.batch = 3, 2
 		progress, err := w.workOff(w.t.Context())
-		w.must(err)
+		require.OK(w.t, err)
 		if !progress {
 			return
 		}
@@ -69,9 +70,9 @@ func TestLargeRolloutGoesBackInBatches(t *testing.T) {
 	w.after(0, "rolling_back 2 [healthy:6 reverted:2 skipped:1]")
 
 	fix, err := w.Start(t.Context(), w.admin, w.org, Plan{Artifact: "fw@3", Devices: []string{"pump:7"}})
-	w.must(err)
+	require.OK(t, err)
 	w.drain()
-	w.must(w.Devices.DeleteDevice(t.Context(), w.admin, w.org, "pump", "6"))
+	require.OK(t, w.Devices.DeleteDevice(t.Context(), w.admin, w.org, "pump", "6"))
 	w.after(0, "[reverted:2 skipped:1 to_revert:5]")
 	w.id = fix.ID
 	if previous := w.targets()[0].Previous; previous != "1" {
@@ -98,9 +99,9 @@ func TestChoiceOfOverlappingGroups(t *testing.T) {
 	w, ctx := largeWorld(t), t.Context()
 	for group, ids := range map[string]string{"a": "0 1 2 3 4", "b": "3 4 5 6"} {
 		_, err := w.Devices.CreateGroup(ctx, w.admin, records.Group{Org: w.org, ID: group})
-		w.must(err)
+		require.OK(t, err)
 		for id := range strings.FieldsSeq(ids) {
-			w.must(w.Devices.ChangeGroupDevices(ctx, w.admin, w.org, group, []records.DeviceName{{Type: "pump", ID: id}}, nil))
+			require.OK(t, w.Devices.ChangeGroupDevices(ctx, w.admin, w.org, group, []records.DeviceName{{Type: "pump", ID: id}}, nil))
 		}
 	}
 	_, err := w.Start(ctx, w.admin, w.org, Plan{Artifact: "fw@2", Groups: []string{""}})
@@ -110,11 +111,11 @@ func TestChoiceOfOverlappingGroups(t *testing.T) {
 		t.Errorf("the preview is %+v: %v", preview, err)
 	}
 	r, err := w.Start(ctx, w.admin, w.org, plan)
-	w.must(err)
+	require.OK(t, err)
 	w.id = r.ID
 	w.after(time.Second, "waiting:1")
 	_, err = w.Start(ctx, w.admin, w.org, Plan{Artifact: "fw@3", Devices: []string{"pump:6"}})
-	w.must(err)
+	require.OK(t, err)
 	w.drain()
 	w.after(0, "running 1 [superseded:1 waiting:5]")
 	w.polls(6, "1", "3")

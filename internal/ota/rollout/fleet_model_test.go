@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/iam"
 )
@@ -95,12 +96,12 @@ func (m *fleetModel) visitHawkBit(i int) {
 		u.owes = ""
 	}
 	if u.booted {
-		m.must(m.Runs(m.t.Context(), m.device(i), m.name, u.runs))
+		require.OK(m.t, m.Runs(m.t.Context(), m.device(i), m.name, u.runs))
 		u.told, u.booted, u.inUse = u.runs, false, false
 	}
 	switch o := m.ddi(i); {
 	case o.Cancel != 0:
-		m.must(m.Cancelled(m.t.Context(), m.device(i), o.Cancel))
+		require.OK(m.t, m.Cancelled(m.t.Context(), m.device(i), o.Cancel))
 	case o.Install.ID != 0 && m.fetch(i, o.Install.Version) == nil:
 		m.receives(i, o.Install.Version)
 	}
@@ -189,7 +190,7 @@ func (m *fleetModel) mishap(i int) {
 	case n < 9:
 		m.note("%d is replaced", i)
 		m.restarts(i)
-		m.must(m.Presence.Write(m.t.Context()))
+		require.OK(m.t, m.Presence.Write(m.t.Context()))
 		m.deletes(fmt.Sprint(i))
 		for j := range m.releases {
 			m.releases[j].devices = slices.DeleteFunc(m.releases[j].devices, func(other int) bool { return other == i })
@@ -226,7 +227,7 @@ func (m *fleetModel) startRelease() {
 	if errs.CodeOf(err) == errs.Conflict { // a device is in the middle of another
 		return
 	}
-	m.must(err)
+	require.OK(m.t, err)
 	m.note("the operator starts %s: %s for %v, keep %v, soak %s", r.ID, x.version, x.devices, x.everyDevice, plan.Soak)
 	x.id, m.id = r.ID, r.ID
 	m.releases = append(m.releases, x)
@@ -234,13 +235,13 @@ func (m *fleetModel) startRelease() {
 
 func (m *fleetModel) get(x release) Rollout {
 	r, err := m.Get(m.t.Context(), m.admin, m.org, x.id)
-	m.must(err)
+	require.OK(m.t, err)
 	return r
 }
 
 func (m *fleetModel) rows(x release) map[string]Target {
 	all, _, err := m.Targets(m.t.Context(), m.admin, m.org, x.id, "", iam.Page{Limit: 100})
-	m.must(err)
+	require.OK(m.t, err)
 	byID := map[string]Target{}
 	for _, t := range all {
 		byID[t.Device] = t
@@ -254,7 +255,7 @@ func (m *fleetModel) operate(x *release, order string) {
 	}
 	m.note("the operator orders %s for %s", order, x.id)
 	_, err := m.Control(m.t.Context(), m.admin, m.org, x.id, Control{Do: order})
-	m.must(err)
+	require.OK(m.t, err)
 	x.cancelled = order == "cancel"
 }
 
@@ -297,9 +298,9 @@ func (m *fleetModel) check(pause time.Duration) {
 	for progress := true; progress; {
 		var err error
 		progress, err = m.workOff(m.t.Context())
-		m.must(err)
+		require.OK(m.t, err)
 	}
-	m.must(m.repeatChoices(m.t.Context(), false))
+	require.OK(m.t, m.repeatChoices(m.t.Context(), false))
 	m.after(pause, "")
 	for _, x := range m.releases {
 		r, rows := m.get(x), m.rows(x)
@@ -370,7 +371,7 @@ func (m *fleetModel) checkAtRest() {
 	for i, u := range m.units {
 		m.checkDeviceAtRest(i, u)
 		d, err := m.Devices.Device(m.t.Context(), m.admin, m.org, "pump", fmt.Sprint(i))
-		m.must(err)
+		require.OK(m.t, err)
 		if d.Info.FirmwareVersion != u.runs {
 			m.t.Errorf("device %d runs %s, and is listed with %s", i, u.runs, d.Info.FirmwareVersion)
 		}

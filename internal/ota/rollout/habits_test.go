@@ -3,6 +3,8 @@ package rollout
 import (
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // wakes lets device 0 connect so many times, each after a pause. It leaves properly or not.
@@ -20,13 +22,13 @@ func (w *world) wakes(times int, pause time.Duration, properly bool) {
 		} else {
 			w.connects(0, false)
 		}
-		w.must(w.Presence.Write(w.t.Context()))
+		require.OK(w.t, w.Presence.Write(w.t.Context()))
 	}
 }
 
 // updates brings device 0 to version 2 with the default settings.
 func (w *world) updates() {
-	w.must(w.Presence.Write(w.t.Context()))
+	require.OK(w.t, w.Presence.Write(w.t.Context()))
 	w.start("2", Plan{})
 	w.installs(0, "1", "2", "")
 }
@@ -97,10 +99,10 @@ func TestHabits(t *testing.T) {
 		"a device that asks once a day passes": func(w *world) {
 			w.Presence.Reported(w.org, "pump:0", w.now)
 			w.now = w.now.Add(24 * time.Hour)
-			w.must(w.Presence.Write(w.t.Context()))
+			require.OK(t, w.Presence.Write(w.t.Context()))
 			w.start("2", Plan{})
 			w.polls(0, "1", "2")
-			w.must(w.fetch(0, "2"))
+			require.OK(t, w.fetch(0, "2"))
 			for range 2 {
 				w.after(24*time.Hour, "running 1")
 				w.polls(0, "2", "")

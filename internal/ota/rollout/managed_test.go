@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -14,9 +15,9 @@ import (
 func (w *world) says(i int, about, payload string) {
 	w.t.Helper()
 	name, err := topic.ParseName(fmt.Sprintf("%stype/pump/id/%d/%s", mgmt.Root, i, about))
-	w.must(err)
+	require.OK(w.t, err)
 	_, err = w.Manage.Admit(w.t.Context(), &engine.Message{Org: w.org, Topic: name, From: w.device(i), Payload: []byte(payload)})
-	w.must(err)
+	require.OK(w.t, err)
 }
 
 // manages is what a managed device says after each start. Without a version, it names none.
@@ -41,12 +42,12 @@ func (w *world) asked(i int) (question, bool) {
 		WHERE t.org = $1 AND t.device = $2 AND t.status = 1 AND t.send_at > 0`
 	fields := func(x *question) []any { return []any{&x.id, &x.action, &x.version, &x.stage} }
 	all, err := store.Collect(store.ForAll(w.t.Context()), w.DB, fields, q, w.org, fmt.Sprint(i))
-	w.must(err)
+	require.OK(w.t, err)
 	if len(all) == 0 {
 		return question{}, false
 	}
 	var parameters []mgmt.Parameter
-	w.must(json.Unmarshal([]byte(all[0].version), &parameters))
+	require.OK(w.t, json.Unmarshal([]byte(all[0].version), &parameters))
 	for _, p := range parameters {
 		if p.Name == "version" {
 			all[0].version = p.Value

@@ -3,12 +3,13 @@ package rollout
 import (
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 func (w *world) deletes(ids ...string) {
 	for _, id := range ids {
-		w.must(w.Devices.DeleteDevice(w.t.Context(), w.admin, w.org, "pump", id))
+		require.OK(w.t, w.Devices.DeleteDevice(w.t.Context(), w.admin, w.org, "pump", id))
 	}
 }
 
@@ -40,11 +41,11 @@ func TestRolloutEndsIfItsDevicesVanishDuringTheChoice(t *testing.T) {
 func TestGroupDeletedDuringTheChoiceHalts(t *testing.T) {
 	w, ctx := largeWorld(t), t.Context()
 	_, err := w.Devices.CreateGroup(ctx, w.admin, records.Group{Org: w.org, ID: "north", Where: `type = "pump"`})
-	w.must(err)
+	require.OK(t, err)
 	r, err := w.Start(ctx, w.admin, w.org, Plan{Artifact: "fw@2", Groups: []string{"north"}})
-	w.must(err)
+	require.OK(t, err)
 	w.id = r.ID
-	w.must(w.Devices.DeleteGroup(ctx, w.admin, w.org, "north"))
+	require.OK(t, w.Devices.DeleteGroup(ctx, w.admin, w.org, "north"))
 	w.drain()
 	w.after(0, "halted 1 [waiting:2] it cannot choose")
 	w.polls(0, "1", "")
@@ -53,11 +54,11 @@ func TestGroupDeletedDuringTheChoiceHalts(t *testing.T) {
 func TestConditionChangedDuringTheChoiceHalts(t *testing.T) {
 	w, ctx := largeWorld(t), t.Context()
 	_, err := w.Devices.CreateGroup(ctx, w.admin, records.Group{Org: w.org, ID: "north", Where: `id != "8"`})
-	w.must(err)
+	require.OK(t, err)
 	r, err := w.Start(ctx, w.admin, w.org, Plan{Artifact: "fw@2", Groups: []string{"north"}})
-	w.must(err)
+	require.OK(t, err)
 	w.id = r.ID
-	w.must(w.Devices.SetGroupCondition(ctx, w.admin, w.org, "north", `type = "pump"`))
+	require.OK(t, w.Devices.SetGroupCondition(ctx, w.admin, w.org, "north", `type = "pump"`))
 	w.drain()
 	w.after(0, "halted 1 [waiting:2] it cannot choose")
 	w.order(Control{Do: "resume"})

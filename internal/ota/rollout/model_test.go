@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
@@ -60,7 +61,7 @@ func (m *model) poll(i int) {
 	switch {
 	case o.Cancel != 0:
 		m.note("%d cancels", i)
-		m.must(m.Cancelled(m.t.Context(), m.device(i), o.Cancel))
+		require.OK(m.t, m.Cancelled(m.t.Context(), m.device(i), o.Cancel))
 	case action == 0, d.staged != "":
 	case owes != "":
 		m.note("%d reports %s", i, owes)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -65,7 +66,7 @@ var scenarios = map[string]func(*world){
 	"a silent device fails, and goes back when it turns up": func(w *world) {
 		w.start("2", Plan{Fallback: "1"})
 		w.polls(0, "", "2")
-		w.must(w.fetch(0, "2"))
+		require.OK(w.t, w.fetch(0, "2"))
 		w.after(61*time.Minute, "no result within 1h")
 		w.after(0, "halted")
 		w.order(Control{Do: "back"})
@@ -188,7 +189,7 @@ var scenarios = map[string]func(*world){
 		w.order(Control{Do: "back"})
 		w.start("3", Plan{})
 		w.installs(0, "2", "3", "")
-		w.must(w.artifacts.SetRetention(w.t.Context(), w.admin, w.org, artifact.RetentionRule{Name: "fw", Versions: 1}))
+		require.OK(w.t, w.artifacts.SetRetention(w.t.Context(), w.admin, w.org, artifact.RetentionRule{Name: "fw", Versions: 1}))
 		_, err = w.artifacts.Get(w.t.Context(), w.admin, w.org, "fw", "2")
 		w.refused(err, "was deleted")
 		w.order(Control{Do: "back"})
@@ -198,7 +199,7 @@ var scenarios = map[string]func(*world){
 		ctx := w.t.Context()
 		ci := alert.Contact{Org: w.org, Name: "ci", URL: "https://hooks.example.com/", Events: "artifact.*, rollout.halted"}
 		hook, _, err := w.Alerts.CreateWebhook(ctx, w.admin, ci)
-		w.must(err)
+		require.OK(w.t, err)
 		w.start("2", Plan{})
 		w.Restored = func(auth.OrgID) time.Time { return w.now.Add(1) }
 		w.polls(0, "1", "")
@@ -206,7 +207,7 @@ var scenarios = map[string]func(*world){
 		w.Restored = nil
 		w.order(Control{Do: "resume"})
 		_, err = w.artifacts.Quarantine(ctx, w.admin, w.org, "fw", "2", "bad")
-		w.must(err)
+		require.OK(w.t, err)
 		w.polls(0, "1", "")
 		w.after(0, "halted 1 [waiting:4] fw@2 is quarantined")
 		sent, err := w.Alerts.Deliveries(ctx, w.admin, w.org, hook.ID, "", 10)
@@ -248,7 +249,7 @@ var scenarios = map[string]func(*world){
 		}
 		key := func(role string) iam.Actor {
 			app, _, err := w.Registry.Applications.CreateApplication(ctx, w.admin, records.Application{Org: w.org, Name: role, Role: role})
-			w.must(err)
+			require.OK(w.t, err)
 			return iam.Actor{Principal: auth.Principal{Org: w.org, Kind: auth.Application, ID: app.Key}}
 		}
 		_, err := w.Start(ctx, key(rbac.Reader), w.org, Plan{Artifact: "fw", All: true})
@@ -260,7 +261,7 @@ var scenarios = map[string]func(*world){
 		w.refused(w.Report(ctx, Result{Device: w.device(0), Name: "fw", Version: "2", Failed: true}), "not asked")
 
 		_, token, err := w.artifacts.CreateToken(ctx, w.admin, w.org, artifact.TokenTerms{Expires: w.now.Add(time.Hour)})
-		w.must(err)
+		require.OK(w.t, err)
 		w.now = w.now.Add(time.Hour)
 		_, err = w.artifacts.Authenticate(ctx, w.org, token, netip.IPv6Loopback())
 		w.refused(err, "token expired at")
@@ -307,7 +308,7 @@ func BenchmarkRollout(b *testing.B) {
 				for i := range devices {
 					w.connects(i, true)
 				}
-				w.must(w.Presence.Write(b.Context()))
+				require.OK(w.t, w.Presence.Write(b.Context()))
 				timed("start", func() { w.start("2", Plan{Via: via, Fallback: "1"}) })
 				for i, state, rounds := 0, Running, 0; state == Running && rounds < 500; rounds++ {
 					for ; i < devices && w.next(i, "1") != ""; i++ {

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 )
@@ -18,7 +19,7 @@ func (w *world) selectRollout(id string) *world {
 
 func (w *world) openAlerts() int {
 	all, err := w.Alerts.Alerts(w.t.Context(), w.admin, w.org, alert.Open, "", 100)
-	w.must(err)
+	require.OK(w.t, err)
 	return len(all)
 }
 
@@ -226,7 +227,7 @@ var stacks = map[string]func(*world){
 		for range maxTries {
 			w.after(0, "running")
 			w.polls(1, "1", "2")
-			w.must(w.Report(w.t.Context(), Result{Device: w.device(1), Name: "fw", Version: "2", Failed: true, Reason: "no route to host"}))
+			require.OK(w.t, w.Report(w.t.Context(), Result{Device: w.device(1), Name: "fw", Version: "2", Failed: true, Reason: "no route to host"}))
 		}
 		w.after(0, "halted 1 [failed:1 healthy:1 waiting:2] device 1: no route to host (5 times)")
 	},
@@ -247,7 +248,7 @@ var stacks = map[string]func(*world){
 		w.polls(4, "3", "")
 		w.polls(5, "2", "")
 		w.after(0, "done 1 [current:1 healthy:4 skipped:1]")
-		w.must(w.SetPaused(w.t.Context(), w.admin, w.org, w.id, true))
+		require.OK(w.t, w.SetPaused(w.t.Context(), w.admin, w.org, w.id, true))
 		w.adds(6)
 		w.polls(6, "1", "")
 		w.order(Control{Do: "cancel"})
@@ -269,12 +270,12 @@ var stacks = map[string]func(*world){
 		ctx, one := w.t.Context(), []records.DeviceName{{Type: "pump", ID: "0"}}
 		for _, group := range []string{"beta", "stable"} {
 			_, err := w.Devices.CreateGroup(ctx, w.admin, records.Group{Org: w.org, ID: group})
-			w.must(err)
+			require.OK(w.t, err)
 		}
 		w.now = time.Now().Add(time.Hour) // groups have the real time
 		moves := func(group string, in, out []records.DeviceName) {
-			w.must(w.Devices.ChangeGroupDevices(ctx, w.admin, w.org, group, in, out))
-			w.must(w.repeatChoices(ctx, false))
+			require.OK(w.t, w.Devices.ChangeGroupDevices(ctx, w.admin, w.org, group, in, out))
+			require.OK(w.t, w.repeatChoices(ctx, false))
 			w.after(0, "")
 		}
 		w.start("3", Plan{Groups: []string{"beta"}, Keep: true, Soak: "0s"})
@@ -287,8 +288,8 @@ var stacks = map[string]func(*world){
 		moves("stable", nil, one)
 		w.installs(0, "2", "3", "")
 		w.shows(0, "is no longer in the rollout's groups")
-		w.must(w.Devices.DeleteGroup(ctx, w.admin, w.org, "stable"))
-		w.must(w.repeatChoices(ctx, true))
+		require.OK(w.t, w.Devices.DeleteGroup(ctx, w.admin, w.org, "stable"))
+		require.OK(w.t, w.repeatChoices(ctx, true))
 		w.after(0, `halted 1 [skipped:1] it cannot keep its devices on the version: `)
 	},
 
@@ -342,7 +343,7 @@ var stacks = map[string]func(*world){
 		w.polls(0, "v2", "")
 		w.start("2", Plan{Phases: "100%", Soak: "0s", Devices: []string{"pump:1", "pump:2"}})
 		action := w.ddi(1).Install.ID
-		w.must(w.fetch(1, "2"))
+		require.OK(w.t, w.fetch(1, "2"))
 		w.closes(1, action, "")
 		w.connects(2, true)
 		w.manages(2, "1")

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
@@ -26,7 +27,7 @@ func (w *world) finishes() {
 // describes is a managed device that names a new firmware version.
 func (w *world) describes(i int, version string) {
 	ctx := w.t.Context()
-	w.must(w.update(ctx, w.org, func(tx *store.Tx) error {
+	require.OK(w.t, w.update(ctx, w.org, func(tx *store.Tx) error {
 		return w.FirmwareNamed(ctx, tx, mgmt.Name{Org: w.org, Type: "pump", ID: fmt.Sprint(i)}, version, true)
 	}))
 }
@@ -70,7 +71,7 @@ var versions = map[string]func(*world){
 	},
 	"a new rollout believes the device, or is forced": func(w *world) {
 		w.finishes()
-		w.must(w.Runs(w.t.Context(), w.device(0), "fw", "1"))
+		require.OK(w.t, w.Runs(w.t.Context(), w.device(0), "fw", "1"))
 		old := w.id
 		w.start("2", Plan{})
 		w.after(0, "[current:3 waiting:1]")
@@ -98,7 +99,7 @@ var versions = map[string]func(*world){
 	"a device that boots a version after its rollout was replaced by an older one gets the older": func(w *world) {
 		w.start("2", Plan{})
 		w.polls(0, "", "2")
-		w.must(w.fetch(0, "2"))
+		require.OK(w.t, w.fetch(0, "2"))
 		w.order(Control{Do: "cancel"})
 		w.start("1", Plan{})
 		w.polls(0, "1", "")
@@ -121,11 +122,11 @@ var versions = map[string]func(*world){
 		w.start("v2", Plan{Phases: "100%", Soak: "0s"})
 		w.polls(0, "V2", "")
 		w.polls(1, "v1", "2")
-		w.must(w.fetch(1, "2"))
+		require.OK(w.t, w.fetch(1, "2"))
 		w.polls(1, "v2", "")
 		w.polls(2, "v0.9", "2")
-		w.must(w.fetch(2, "2"))
-		w.must(w.Report(w.t.Context(), Result{Device: w.device(2), Name: "fw", Version: "v2"}))
+		require.OK(w.t, w.fetch(2, "2"))
+		require.OK(w.t, w.Report(w.t.Context(), Result{Device: w.device(2), Name: "fw", Version: "v2"}))
 		w.after(0, "[current:1 healthy:2 waiting:1]")
 		w.order(Control{Do: "back"})
 		w.installs(1, "v2", "1", "")
@@ -133,18 +134,18 @@ var versions = map[string]func(*world){
 		digest := fmt.Sprintf("%x", sha256.Sum256([]byte("0")))
 		old := artifact.Artifact{Org: w.org, Name: "fw", Version: "0.9", Size: 1, SHA256: digest}
 		_, err := w.artifacts.Push(w.t.Context(), w.admin, old, strings.NewReader("0"))
-		w.must(err)
+		require.OK(w.t, err)
 		w.order(Control{Do: "back"})
 		w.polls(2, "v2", "0.9")
 	},
 	"a firmware that calls itself otherwise fails at once, and is sent back": func(w *world) {
 		w.start("2", Plan{})
 		w.polls(0, "1", "2")
-		w.must(w.fetch(0, "2"))
+		require.OK(w.t, w.fetch(0, "2"))
 		w.polls(0, "2.0.0+g1a2b", "")
 		w.after(0, "rolling_back 1 [skipped:3 to_revert:1] device 0: calls itself 2.0.0+g1a2b after installing 2")
 		w.polls(0, "2.0.0+g1a2b", "1")
-		w.must(w.fetch(0, "1"))
+		require.OK(w.t, w.fetch(0, "1"))
 		w.polls(0, "1.0.0+g0f0f", "")
 		w.after(0, "rolled_back 1 [reverted:1")
 	},
@@ -171,9 +172,9 @@ var versions = map[string]func(*world){
 		w.exec(`UPDATE device SET info = CASE id WHEN '0' THEN '{"fwVersion":"v1","model":"m"}' ELSE '{"fwVersion":"modem 7"}' END`)
 		page := func(id string) string {
 			d, err := w.Devices.Device(ctx, w.admin, w.org, "pump", id)
-			w.must(err)
+			require.OK(w.t, err)
 			all, err := w.SoftwareOf(ctx, w.admin, w.org, "pump", id)
-			w.must(err)
+			require.OK(w.t, err)
 			return fmt.Sprint(len(all), " ", all[0].Version, " ", d.Info.Text())
 		}
 		w.polls(0, "0.9\x1b", "")

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -40,13 +41,6 @@ type world struct {
 	Registry  *registry.Registry
 }
 
-func (w *world) must(err error) {
-	w.t.Helper()
-	if err != nil {
-		w.t.Fatal(err)
-	}
-}
-
 func (w *world) refused(err error, want string) {
 	w.t.Helper()
 	if err == nil || !strings.Contains(err.Error(), want) {
@@ -65,7 +59,7 @@ func newWorld(t testing.TB) *world {
 	base := registrytest.New(t)
 	db, log, ring := base.DB, base.Log, base.Ring
 	blobs, err := blob.Open(base.Dir+"/artifacts", ring)
-	w.must(err)
+	require.OK(t, err)
 	r := base.Registry
 	w.Registry = r
 	alerts := alert.New(alert.Config{
@@ -100,7 +94,7 @@ func newWorld(t testing.TB) *world {
 }
 
 func (w *world) exec(q string, args ...any) {
-	w.must(w.DB.Update(store.ForAll(w.t.Context()), func(tx *store.Tx) error {
+	require.OK(w.t, w.DB.Update(store.ForAll(w.t.Context()), func(tx *store.Tx) error {
 		_, err := tx.ExecContext(w.t.Context(), q, args...)
 		return err
 	}))
@@ -110,15 +104,15 @@ func (w *world) exec(q string, args ...any) {
 func (w *world) fleet(n int) {
 	ctx := w.t.Context()
 	if w.org != "" {
-		w.must(w.Registry.Orgs.DeleteOrg(ctx, w.admin, w.org))
+		require.OK(w.t, w.Registry.Orgs.DeleteOrg(ctx, w.admin, w.org))
 	}
 	o, err := w.Registry.Orgs.CreateOrg(ctx, w.admin, records.Org{Name: "Test", Profile: records.ProfileIoT2})
-	w.must(err)
+	require.OK(w.t, err)
 	w.org, w.now = o.ID, w.now.Truncate(24*time.Hour).Add(24*time.Hour)
 	w.id = ""
 	w.restart()
 	_, err = w.Devices.CreateDeviceType(ctx, w.admin, records.DeviceType{Org: o.ID, ID: "pump"})
-	w.must(err)
+	require.OK(w.t, err)
 	w.exec(`WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i + 1 < $2)
 		INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at) SELECT $1, 'pump', CAST(i AS TEXT), CAST(i AS TEXT), 'Device', $3, 1, 1 FROM n`, w.org, n, []byte{0})
 	for _, v := range []string{"1", "2", "3"} {
@@ -131,21 +125,21 @@ func (w *world) push(version string) {
 	digest := fmt.Sprintf("%x", sha256.Sum256([]byte(version)))
 	x := artifact.Artifact{Org: w.org, Name: w.name, Version: version, Size: int64(len(version)), SHA256: digest}
 	_, err := w.artifacts.Push(w.t.Context(), w.admin, x, strings.NewReader(version))
-	w.must(err)
+	require.OK(w.t, err)
 }
 
 func (w *world) start(version string, p Plan) {
 	w.t.Helper()
 	p.Artifact, p.All = w.name+"@"+version, len(p.Devices)+len(p.Groups) == 0 && p.Type == ""
 	r, err := w.Start(w.t.Context(), w.admin, w.org, p)
-	w.must(err)
+	require.OK(w.t, err)
 	w.id = r.ID
 }
 
 func (w *world) order(c Control) {
 	w.t.Helper()
 	_, err := w.Control(w.t.Context(), w.admin, w.org, w.id, c)
-	w.must(err)
+	require.OK(w.t, err)
 }
 
 func (w *world) device(i int) auth.Principal {
@@ -154,7 +148,7 @@ func (w *world) device(i int) auth.Principal {
 
 func (w *world) next(i int, running string) string {
 	o, err := w.Next(w.t.Context(), Poll{Device: w.device(i), Via: HTTPS, Name: w.name, Running: running})
-	w.must(err)
+	require.OK(w.t, err)
 	return o.Install.Version
 }
 
@@ -170,7 +164,7 @@ func (w *world) request(i int, version string) error {
 	ctx, d := w.t.Context(), Download{w.device(i), w.name, version}
 	refusal := w.MayDownload(ctx, d)
 	if refusal != nil {
-		w.must(w.Refused(ctx, d))
+		require.OK(w.t, w.Refused(ctx, d))
 		return refusal
 	}
 	return w.update(ctx, w.org, func(tx *store.Tx) error { return w.Downloading(ctx, tx, d, true) })
@@ -193,14 +187,14 @@ func (w *world) fetch(i int, version string) error {
 // ddi polls as a hawkBit device.
 func (w *world) ddi(i int) Offer {
 	o, err := w.Next(w.t.Context(), Poll{Device: w.device(i), Via: HawkBit})
-	w.must(err)
+	require.OK(w.t, err)
 	return o
 }
 
 // closes gives the result of a hawkBit action. With a reason, that is a failure.
 func (w *world) closes(i int, action int64, reason string) {
 	w.t.Helper()
-	w.must(w.Report(w.t.Context(), Result{Device: w.device(i), Action: action, Failed: reason != "", Reason: reason}))
+	require.OK(w.t, w.Report(w.t.Context(), Result{Device: w.device(i), Action: action, Failed: reason != "", Reason: reason}))
 }
 
 // restart is a restart of the server, which keeps nothing about rollouts in memory.
@@ -211,7 +205,7 @@ func (w *world) restart() {
 
 func (w *world) targets() []Target {
 	all, _, err := w.Targets(w.t.Context(), w.admin, w.org, w.id, "", iam.Page{Limit: 100})
-	w.must(err)
+	require.OK(w.t, err)
 	return all
 }
 
@@ -228,8 +222,8 @@ func (w *world) shows(i int, want string) {
 func (w *world) installs(i int, from, to, reason string) {
 	w.t.Helper()
 	w.polls(i, from, to)
-	w.must(w.fetch(i, to))
-	w.must(w.Report(w.t.Context(), Result{Device: w.device(i), Name: w.name, Version: to, Failed: reason != "", Reason: reason}))
+	require.OK(w.t, w.fetch(i, to))
+	require.OK(w.t, w.Report(w.t.Context(), Result{Device: w.device(i), Name: w.name, Version: to, Failed: reason != "", Reason: reason}))
 }
 
 func (w *world) connects(i int, connected bool) {
@@ -246,16 +240,16 @@ func (w *world) sleeps(i int) {
 // adds registers a device, and lets the rollouts that keep devices on a version notice.
 func (w *world) adds(i int) {
 	_, _, err := w.Devices.CreateDevice(w.t.Context(), w.admin, records.Device{Org: w.org, Type: "pump", ID: fmt.Sprint(i)})
-	w.must(err)
-	w.must(w.repeatChoices(w.t.Context(), false))
+	require.OK(w.t, err)
+	require.OK(w.t, w.repeatChoices(w.t.Context(), false))
 }
 
 // raises stores a rule, and an alarm of it for a device.
 func (w *world) raises(i int, rule alarm.Rule) {
 	definition, err := json.Marshal(rule)
-	w.must(err)
+	require.OK(w.t, err)
 	ctx := w.t.Context()
-	w.must(w.update(ctx, w.org, func(tx *store.Tx) error {
+	require.OK(w.t, w.update(ctx, w.org, func(tx *store.Tx) error {
 		err := store.Exec(ctx, tx, `INSERT INTO alarm_rule (org, name, definition) VALUES ($1, $2, $3)`, w.org, rule.Name, string(definition))
 		if err != nil {
 			return err
@@ -271,9 +265,9 @@ func (w *world) after(d time.Duration, want string) Rollout {
 	w.t.Helper()
 	w.now = w.now.Add(d)
 	_, err := w.round(w.t.Context())
-	w.must(err)
+	require.OK(w.t, err)
 	r, err := w.Get(w.t.Context(), w.admin, w.org, w.id)
-	w.must(err)
+	require.OK(w.t, err)
 	w.checkCounts()
 	if got := strings.Replace(fmt.Sprintln(r.State, r.Phase, r.Devices, r.Reason), "map", "", 1); !strings.Contains(got, want) {
 		w.t.Fatalf("got %q, want %q", got, want)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/ca"
@@ -17,9 +18,7 @@ import (
 func arrivesAs[T any](t *testing.T, sent, want T) {
 	t.Helper()
 	b, err := rpc.Marshal(sent)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	if got, err := rpc.Unmarshal[T](b); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %#v, %v\nwant %#v", got, err, want)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/pinnedtls"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -45,22 +46,15 @@ func (c cutConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // unpaired returns the TLS configuration of somebody who wants to pair with a.
 func unpaired(t *testing.T, a *authority, protocols ...string) *tls.Config {
 	t.Helper()
 	_, key, err := ed25519.GenerateKey(nil)
-	check(t, err)
+	require.OK(t, err)
 	cert, err := pinnedtls.Certificate(key)
-	check(t, err)
+	require.OK(t, err)
 	roots, err := pinnedtls.Trust(a.who.Public())
-	check(t, err)
+	require.OK(t, err)
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, RootCAs: roots, ServerName: "pairing.keepmq.internal", Certificates: []tls.Certificate{cert}, NextProtos: protocols,
 	}
@@ -70,7 +64,7 @@ func TestOrderIsNotRepeated(t *testing.T) {
 	a, rest := pair(t)
 	_, c := rest.open(t)
 	_, before, err := a.ca.Changes(t.Context(), 0, 0)
-	check(t, err)
+	require.OK(t, err)
 	a.cutIf.Store(new(func() bool {
 		_, newest, err := a.ca.Changes(t.Context(), 0, 0)
 		return err == nil && newest > before
@@ -85,10 +79,10 @@ func TestOrderIsNotRepeated(t *testing.T) {
 func TestUnpairedCallerCanOnlyPair(t *testing.T) {
 	a := newAuthority(t)
 	nc, err := tls.Dial("tcp", a.address, unpaired(t, a, "keepmq-ca/1"))
-	check(t, err)
+	require.OK(t, err)
 	conn := rpc.Open(nc, nil)
 	defer conn.Wait()
-	defer func() { check(t, conn.Close()) }()
+	defer func() { require.OK(t, conn.Close()) }()
 	if _, err := rpc.Method[struct{}, struct{}]("ca.changes").Call(t.Context(), conn, struct{}{}); !errors.Is(err, rpc.ErrUnknownMethod) {
 		t.Errorf("another method: %v", err)
 	}
@@ -106,15 +100,15 @@ func TestOlderServerIsToldToUpgrade(t *testing.T) {
 	a := newAuthority(t)
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: unpaired(t, a), ForceAttemptHTTP2: true}}
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "https://"+a.address+"/pair", strings.NewReader("{}"))
-	check(t, err)
+	require.OK(t, err)
 	answer, err := client.Do(request)
-	check(t, err)
+	require.OK(t, err)
 	var problem struct {
 		Code    errs.Code
 		Message string
 	}
-	check(t, json.NewDecoder(answer.Body).Decode(&problem))
-	check(t, answer.Body.Close())
+	require.OK(t, json.NewDecoder(answer.Body).Decode(&problem))
+	require.OK(t, answer.Body.Close())
 	if answer.StatusCode != http.StatusUnprocessableEntity || problem.Code != errs.Unavailable || !strings.Contains(problem.Message, "upgrade") {
 		t.Errorf("%s: %+v", answer.Status, problem)
 	}
@@ -128,10 +122,10 @@ func TestOlderAuthority(t *testing.T) {
 	config := a.server.TLS()
 	config.NextProtos = []string{"h2"}
 	ln, err := tls.Listen("tcp", a.address, config)
-	check(t, err)
+	require.OK(t, err)
 	older := &http.Server{Handler: http.NotFoundHandler()}
 	go func() { _ = older.Serve(ln) }() // it ends with Close
-	defer func() { check(t, older.Close()) }()
+	defer func() { require.OK(t, older.Close()) }()
 
 	_, c = rest.open(t)
 	if _, err := c.Issue(t.Context(), request(t)); errs.CodeOf(err) != errs.Unavailable || !strings.Contains(errs.Message(err), "upgrade") {

@@ -4,16 +4,14 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestTrustedProxies(t *testing.T) {
 	c, err := load(t, "proxy: {trusted: [10.0.0.7, 10.1.0.0/16, '2001:db8::/32', '::ffff:10.0.0.8']}")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := c.Validate(); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
+	require.OK(t, c.Validate())
 	if got := fmt.Sprint(c.Proxy.Ranges()); got != "[10.0.0.7/32 10.1.0.0/16 2001:db8::/32 10.0.0.8/32]" {
 		t.Errorf("the ranges are %s", got)
 	}

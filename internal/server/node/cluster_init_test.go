@@ -5,6 +5,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/server/config"
 )
 
@@ -13,9 +14,7 @@ func TestInitWithSeparateRoles(t *testing.T) {
 	c := config.Default()
 	c.Data, c.Roles = t.TempDir(), []string{config.RoleIdentity}
 	f := &folder{path: c.Data}
-	if err := f.write(initFile, []byte(`{"groups": 1}`), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, f.write(initFile, []byte(`{"groups": 1}`), 0o600))
 	err := InitIfRequested(t.Context(), c, slog.New(slog.DiscardHandler))
 	why, _ := os.ReadFile(f.join(initFailedFile))
 	if err != nil || !f.lacks(initFile) || !f.lacks(messagesFolder) || string(why) != config.ErrClusterRoles.Error() {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
@@ -22,17 +23,17 @@ func TestFailedAlignmentAlertsTheOwner(t *testing.T) {
 	n := h.control
 	alerted := func() bool {
 		alerts, err := n.services.Alerts.Alerts(h.ctx, h.admin, n.first.Org.ID, "", "", 100)
-		h.must(err)
+		require.OK(t, err)
 		return slices.ContainsFunc(alerts, func(a alert.Alert) bool { return a.Rule == "cluster.unaligned" })
 	}
-	h.must(n.alignOrAlert(h.ctx, alignPatience))
+	require.OK(t, n.alignOrAlert(h.ctx, alignPatience))
 	if alerted() {
 		t.Fatal("an aligned organisation got the alert")
 	}
 
 	failing := &Node{state: n.state, stores: n.stores, services: n.services}
 	failing.engine = partition.New(unreadableQueues{n.engine.Store})
-	h.must(failing.alignOrAlert(h.ctx, 0))
+	require.OK(t, failing.alignOrAlert(h.ctx, 0))
 	if !alerted() {
 		t.Error("an unaligned organisation got no alert")
 	}

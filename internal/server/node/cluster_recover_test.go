@@ -6,21 +6,17 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestOldRequestToRecoverIsIgnored(t *testing.T) {
 	f := &folder{path: t.TempDir()}
-	if err := f.write(recoverFile, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, f.write(recoverFile, nil, 0o600))
 	written := time.Now().Add(-recoverRequestLife - time.Minute)
-	if err := os.Chtimes(f.join(recoverFile), written, written); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, os.Chtimes(f.join(recoverFile), written, written))
 	var log strings.Builder
-	if err := recoverIfRequested(f.path, slog.New(slog.NewTextHandler(&log, nil))); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, recoverIfRequested(f.path, slog.New(slog.NewTextHandler(&log, nil))))
 	if !strings.Contains(log.String(), "has expired") || !f.lacks(recoverFile) {
 		t.Errorf("the request was carried out or kept; the log has: %s", &log)
 	}

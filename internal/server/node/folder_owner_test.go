@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/system"
 )
 
@@ -16,30 +17,24 @@ func TestRootLeavesTheFolderToItsOwner(t *testing.T) {
 		t.Skip("needs root")
 	}
 	const service = 65534
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	ownerOf := func(path string) int {
 		info, err := os.Stat(path)
-		check(err)
+		require.OK(t, err)
 		uid, _, err := system.Owner(info)
-		check(err)
+		require.OK(t, err)
 		return uid
 	}
 	home, outside := t.TempDir(), t.TempDir()
-	check(os.Chown(home, service, service))
+	require.OK(t, os.Chown(home, service, service))
 	data := filepath.Join(home, "data")
 	for _, store := range []string{"in a new folder", "in the service's folder"} {
 		f, err := openFolder(data)
-		check(err)
-		check(os.Mkdir(f.join(store), 0o700))
-		check(os.WriteFile(f.join(store+"/table"), nil, 0o600))
-		check(os.Symlink(outside, f.join(store+"/link")))
-		check(f.close())
-		check(filepath.WalkDir(data, func(path string, entry fs.DirEntry, err error) error {
+		require.OK(t, err)
+		require.OK(t, os.Mkdir(f.join(store), 0o700))
+		require.OK(t, os.WriteFile(f.join(store+"/table"), nil, 0o600))
+		require.OK(t, os.Symlink(outside, f.join(store+"/link")))
+		require.OK(t, f.close())
+		require.OK(t, filepath.WalkDir(data, func(path string, entry fs.DirEntry, err error) error {
 			if err == nil && entry.Name() != "link" && ownerOf(path) != service {
 				t.Errorf("%s belongs to root", path)
 			}
@@ -50,7 +45,7 @@ func TestRootLeavesTheFolderToItsOwner(t *testing.T) {
 		t.Error("a link has given away a folder of root's")
 	}
 
-	check(os.Chown(data, 0, 0))
+	require.OK(t, os.Chown(data, 0, 0))
 	if foreignOwner(data) != nil {
 		t.Error("a data folder of root's would go to the owner of the folder above")
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -44,7 +45,7 @@ func startHalves(t *testing.T) *halves {
 	h, c, log := &halves{T: t, ctx: ctx}, config.Default(), slog.New(slog.DiscardHandler)
 	c.MQTT.Listen, c.HTTPS.Listen, c.HTTPS.MQTT, c.Edge.Enabled = "127.0.0.1:0", "127.0.0.1:0", true, false
 	f, err := openFolder(t.TempDir() + "/data")
-	h.must(err)
+	require.OK(t, err)
 	var parts sync.WaitGroup
 	var e struct{ *partition.Local }
 	h.front, err = openFront(ctx, c, log, frontConfig{engine: &e, folder: f, engines: func() []broker.LocalEngine { return []broker.LocalEngine{e} },
@@ -57,43 +58,28 @@ func startHalves(t *testing.T) *halves {
 			parts.Go(func() { _ = h.fronts.hub.Serve(ctx, "front", far) })
 			return near, nil
 		}})
-	h.must(err)
+	require.OK(t, err)
 	o := h.front.engineOptions()
 	o.Dir = f.join(messagesFolder)
 	e.Local, err = partition.OpenLocal(ctx, o)
-	h.must(err)
+	require.OK(t, err)
 	n := newNode(c, "test", log)
 	h.control = n
 	h.fronts = linkedFronts{n: n, port: h.front.port, leading: func() bool { return !h.deposed.Load() }}
 	n.front, n.folder, n.engine = &h.fronts, f, partition.New(e.Store)
-	h.must(runSteps(ctx, n.openDatabase, n.unlock, n.openRegistry))
-	h.must(n.openSeries(n.seriesOptions()))
-	h.must(runSteps(ctx, n.openBlobs, n.openServices, n.prepareServing, n.listenHTTPS, n.bootstrap))
+	require.OK(t, runSteps(ctx, n.openDatabase, n.unlock, n.openRegistry))
+	require.OK(t, n.openSeries(n.seriesOptions()))
+	require.OK(t, runSteps(ctx, n.openBlobs, n.openServices, n.prepareServing, n.listenHTTPS, n.bootstrap))
 	h.admin = iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: h.control.first.Administrator.ID}, Admin: true}
 	parts.Go(func() { _ = h.front.run(ctx) })
-	t.Cleanup(func() { parts.Wait(); h.must(errors.Join(e.Close(), f.close())) })
+	t.Cleanup(func() { parts.Wait(); require.OK(t, errors.Join(e.Close(), f.close())) })
 	_, err = h.front.link.Sealer(ctx, h.control.first.Org.ID)
 	if err != nil || h.front.link.Lease() == nil {
 		t.Errorf("before Run, a front must get keys and no lease: %v", err)
 	}
 	parts.Go(func() { _ = h.control.Run(ctx) })
-	h.must(h.front.link.Linked(ctx))
+	require.OK(t, h.front.link.Linked(ctx))
 	return h
-}
-
-func (h *halves) must(err error) {
-	h.Helper()
-	if err != nil {
-		h.Fatal(err)
-	}
-}
-
-func (h *halves) until(what string, done func() bool) {
-	h.Helper()
-	for !done() {
-		h.must(errs.While(what, h.ctx.Err()))
-		time.Sleep(5 * time.Millisecond)
-	}
 }
 
 func (h *halves) device(port int) client.Config {
@@ -105,15 +91,15 @@ func (h *halves) device(port int) client.Config {
 func (h *halves) dial(c client.Config) *client.Client {
 	h.Helper()
 	x, err := client.Dial(h.ctx, c)
-	h.must(err)
+	require.OK(h, err)
 	h.Cleanup(x.Abort)
 	return x
 }
 
 func (h *halves) awaitPresence(connected bool) {
 	h.Helper()
-	h.until("presence", func() bool {
-		h.must(h.control.services.Presence.Write(h.ctx))
+	require.Eventually(h, time.Minute, "presence", func() bool {
+		require.OK(h, h.control.services.Presence.Write(h.ctx))
 		s, err := h.control.services.Presence.State(h.ctx, h.admin, h.control.first.Org.ID, h.device(0).ClientID)
 		return err == nil && s.Connected == connected
 	})
@@ -124,7 +110,7 @@ func TestFrontReportsToControl(t *testing.T) {
 	h := startHalves(t)
 	n, ctx, org := h.control, h.ctx, h.control.first.Org.ID
 	traced, err := n.services.Traces.Start(ctx, h.admin, org, packettrace.Choice{Address: "127.0.0.1", Minutes: 1})
-	h.must(err)
+	require.OK(t, err)
 	for _, id := range []string{"d:other1:t:stranger", "d:" + string(org) + ":t:unknown"} {
 		c := h.device(n.MQTTPort())
 		c.ClientID = id
@@ -133,16 +119,16 @@ func TestFrontReportsToControl(t *testing.T) {
 		}
 	}
 	device := h.dial(h.device(n.HTTPSPort())) // through the link's tunnel
-	h.must(device.Publish(ctx, client.Message{Topic: "iot-2/evt/e/fmt/bin", Payload: make([]byte, 100<<10), QoS: 1}))
-	h.must(device.Publish(ctx, client.Message{Topic: "iotdevice-1/mgmt/manage", Payload: []byte(`{"reqId":"1"}`), QoS: 1}))
+	require.OK(t, device.Publish(ctx, client.Message{Topic: "iot-2/evt/e/fmt/bin", Payload: make([]byte, 100<<10), QoS: 1}))
+	require.OK(t, device.Publish(ctx, client.Message{Topic: "iotdevice-1/mgmt/manage", Payload: []byte(`{"reqId":"1"}`), QoS: 1}))
 	refused := fmt.Sprint(device.Publish(ctx, client.Message{Topic: "forbidden", QoS: 1}))
-	h.until("the refusal in "+refused, func() bool {
+	require.Eventually(h, time.Minute, "the refusal in "+refused, func() bool {
 		return slices.ContainsFunc(n.registry.RefusalLog.List(string(org)), func(r refusal.Refusal) bool { return strings.Contains(refused, r.ID) })
 	})
 	var events string
-	h.until("the trace", func() bool {
+	require.Eventually(h, time.Minute, "the trace", func() bool {
 		r, err := n.services.Traces.Read(ctx, h.admin, org, traced.ID, 0)
-		h.must(err)
+		require.OK(t, err)
 		defer r.Close()
 		events = fmt.Sprint(r.New())
 		return strings.Contains(events, "forbidden")
@@ -158,14 +144,14 @@ func TestFrontReportsToControl(t *testing.T) {
 	c := h.device(0)
 	login := auth.Credentials{ClientID: c.ClientID, HasUsername: true, Username: c.Username, HasPassword: true, Password: c.Password}
 	direct, err := n.registry.Verifier.Verify(ctx, login)
-	h.must(err)
+	require.OK(t, err)
 	one, _ := h.front.link.Verify(ctx, login)
 	two, _ := h.front.link.Verify(ctx, login)
 	if common := one.Spec().Common; common == nil || common != two.Spec().Common || !slices.Equal(one.Rules(auth.Publish), direct.Rules(auth.Publish)) {
 		t.Error("grants changed on the link, or do not share their rules")
 	}
 	h.awaitPresence(true)
-	h.must(n.broker.Restart(ctx, org, false))
+	require.OK(t, n.broker.Restart(ctx, org, false))
 	h.awaitPresence(false)
 }
 
@@ -176,9 +162,9 @@ func TestFrontNeedsItsLease(t *testing.T) {
 	device := h.dial(c)
 	ended := func() bool { return device.Err() != nil }
 	h.deposed.Store(true)
-	h.until("the lease lapses", ended)
+	require.Eventually(h, time.Minute, "the lease lapses", ended)
 	h.deposed.Store(false)
-	h.must(h.front.link.Linked(h.ctx))
+	require.OK(t, h.front.link.Linked(h.ctx))
 
 	// A revocation between two links takes effect with the second.
 	device = h.dial(c)
@@ -187,17 +173,17 @@ func TestFrontNeedsItsLease(t *testing.T) {
 	cut()
 	h.awaitPresence(false)
 	d := n.first.Device
-	h.must(n.registry.Devices.SetDeviceDisabled(h.ctx, h.admin, d.Org, d.Type, d.ID, true))
+	require.OK(t, n.registry.Devices.SetDeviceDisabled(h.ctx, h.admin, d.Org, d.Type, d.ID, true))
 	h.cutOff.Store(false)
-	h.until("the revocation", ended)
+	require.Eventually(h, time.Minute, "the revocation", ended)
 
 	cut()
-	h.until("a refusal with the reason", func() bool {
+	require.Eventually(h, time.Minute, "a refusal with the reason", func() bool {
 		_, err := client.Dial(h.ctx, c)
 		return strings.Contains(fmt.Sprint(err), "no majority")
 	})
 	restarted := front{frontConfig: h.front.frontConfig, master: h.front.master}
-	h.must(restarted.loadCertificates(t.Context()))
+	require.OK(t, restarted.loadCertificates(t.Context()))
 	_, err := restarted.certificates.Get(&tls.ClientHelloInfo{})
-	h.must(err)
+	require.OK(t, err)
 }

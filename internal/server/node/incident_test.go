@@ -3,6 +3,7 @@ package node
 import (
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/incident"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -15,12 +16,12 @@ func TestIncidentsGoWithTheirOrganisation(t *testing.T) {
 	n, ctx := h.control, h.ctx
 	org := n.first.Org.ID
 	_, err := n.services.Incidents.Open(ctx, h.admin, org, incident.NewIncident{Title: "A lost key", Credential: "application:" + n.first.Application.Key})
-	h.must(err)
+	require.OK(t, err)
 
-	h.must(n.registry.Orgs.DeleteOrg(ctx, h.admin, org))
+	require.OK(t, n.registry.Orgs.DeleteOrg(ctx, h.admin, org))
 
 	var left []string
-	h.must(n.db.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
+	require.OK(t, n.db.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
 		left, err = store.Column[string](ctx, tx, `SELECT title FROM incident`)
 		return err
 	}))

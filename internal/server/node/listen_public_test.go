@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/server/config"
 )
 
@@ -16,20 +17,14 @@ import (
 func TestHTTPSLimitCountsProxiedClients(t *testing.T) {
 	c := config.Config{HTTPS: config.HTTPS{Listen: "127.0.0.1:0"}, Proxy: config.Proxy{Trusted: []string{"127.0.0.1"}}}
 	ln, err := httpsSocket(t.Context(), c, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	defer ln.Close()
 	client, err := net.Dial("tcp", ln.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	defer client.Close()
 	fmt.Fprint(client, "PROXY TCP4 192.0.2.1 10.0.0.1 4660 443\r\n")
 	nc, err := ln.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	defer nc.Close()
 	if counts := ln.(*bounded).each; len(counts) != 1 || counts[netip.MustParseAddr("192.0.2.1")] != 1 {
 		t.Errorf("open connections: %v", counts)

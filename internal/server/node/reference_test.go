@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/keepmq/keepmq/internal/base/reftest"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/web/api"
 )
 
@@ -55,8 +56,6 @@ func parseDesc(t *testing.T, desc *prometheus.Desc) (name, help, labels string) 
 		t.Fatalf("%s lacks a name or a help text", desc)
 	}
 	help, err := strconv.Unquote(match[2])
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	return match[1], help, match[3]
 }

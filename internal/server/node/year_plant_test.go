@@ -21,6 +21,7 @@ import (
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/nettest"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/edge/agent"
@@ -121,13 +122,6 @@ type plant struct {
 	outcomes map[string]int // of those
 }
 
-func (p *plant) must(err error) {
-	p.Helper()
-	if err != nil {
-		p.Fatal(err)
-	}
-}
-
 // inPlant runs a test on a simulated clock, which starts on the morning of 1 January.
 func inPlant(t *testing.T, test func(*plant)) {
 	t.Setenv("GOGC", "100") // or tuneCollector would wait for the runtime, which is outside the bubble
@@ -157,7 +151,7 @@ func newPlant(t *testing.T) *plant {
 	transport := &http.Transport{DialContext: p.dial, DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS13}}
 	p.api = &client.Client{Server: "https://localhost:8443", HTTP: &http.Client{Transport: transport}}
 	post := func(path string, in map[string]string) (out struct{ Key, Token string }) {
-		p.must(p.api.Do(t.Context(), http.MethodPost, path, in, &out))
+		require.OK(t, p.api.Do(t.Context(), http.MethodPost, path, in, &out))
 		return out
 	}
 	org := "/orgs/" + p.org
@@ -205,15 +199,15 @@ func (p *plant) startServer() (stop func()) {
 	c.Data, c.Edge.Enabled = filepath.Join(p.dir, "data"), false
 	c.MQTT.Listen, c.HTTPS.Listen = "127.0.0.1:0", "127.0.0.1:0"
 	n, err := Open(p.Context(), c, "test", slog.New(slog.DiscardHandler))
-	p.must(err)
+	require.OK(p, err)
 	// Waiting on a real socket would stop the simulated clock.
-	p.must(n.httpsListener.Close())
+	require.OK(p, n.httpsListener.Close())
 	front := n.front.(*ownFront)
-	p.must(front.listener.Close())
+	require.OK(p, front.listener.Close())
 	p.web.Store(nettest.Listen())
 	p.mqtt.Store(nettest.Listen())
 	n.httpsListener = p.web.Load()
-	p.must(n.listenHTTPS(p.Context()))
+	require.OK(p, n.listenHTTPS(p.Context()))
 	front.listener = tls.NewListener(p.mqtt.Load(), front.broker.TLS())
 	p.node = n
 	return p.run(n.Run)
@@ -244,16 +238,16 @@ func (p *plant) cutPower(stopAgent func()) {
 	p.cuts = append(p.cuts, time.Now())
 	p.gateway.losePower()
 	stopAgent()
-	p.must(os.RemoveAll(folder))
-	p.must(os.Rename(snapshot, folder))
+	require.OK(p, os.RemoveAll(folder))
+	require.OK(p, os.Rename(snapshot, folder))
 }
 
 func (p *plant) copyFolder(from, to string) {
-	p.must(os.CopyFS(to, os.DirFS(from)))
+	require.OK(p, os.CopyFS(to, os.DirFS(from)))
 	keys, err := filepath.Glob(filepath.Join(to, "*key.pem"))
-	p.must(err)
+	require.OK(p, err)
 	for _, key := range keys {
-		p.must(os.Chmod(key, 0o600)) // CopyFS keeps no modes
+		require.OK(p, os.Chmod(key, 0o600)) // CopyFS keeps no modes
 	}
 }
 
@@ -261,7 +255,7 @@ func (p *plant) copyFolder(from, to string) {
 func (p *plant) awaitStatus(ok func(client.EdgeDevice) bool) client.EdgeDevice {
 	for deadline := time.Now().Add(3 * time.Minute); ; pass(p.T, 5*time.Second) {
 		status, err := p.api.GetEdgeDevice(p.Context(), p.org, "gw", client.GetEdgeDeviceQuery{})
-		p.must(err)
+		require.OK(p, err)
 		if ok(status) {
 			return status
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
@@ -102,7 +103,7 @@ func (p *plant) check(count int) {
 	taken := p.gateway.readings()
 	query := client.ListReadingsQuery{Device: "gw", Channel: "counter.n", Since: taken[p.checked].time.Add(-time.Hour)}
 	history, err := p.api.ListReadings(p.Context(), p.org, query)
-	p.must(err)
+	require.OK(p, err)
 	recorded := map[int]bool{}
 	for _, r := range history.Items {
 		n := int(r.Value)
@@ -128,7 +129,7 @@ func (p *plant) check(count int) {
 		}
 	}
 	alerts, err := p.api.ListAlerts(p.Context(), p.org, client.ListAlertsQuery{})
-	p.must(err)
+	require.OK(p, err)
 	for _, a := range alerts.Items {
 		if a.Rule != "edge.gap" {
 			p.Fatalf("on %v, the owner is bothered: %+v", time.Now(), a)
@@ -146,8 +147,8 @@ func TestKeyIsCopiedDuringAHoliday(t *testing.T) {
 			pass(p.T, 24*time.Hour)
 			p.work(shift{setClockAfter: time.Second})
 		}
-		p.must(os.RemoveAll(folder))
-		p.must(os.Rename(original, folder))
+		require.OK(t, os.RemoveAll(folder))
+		require.OK(t, os.Rename(original, folder))
 		stopServer := p.startServer()
 		defer stopServer()
 		before := len(p.gateway.readings())
@@ -155,7 +156,7 @@ func TestKeyIsCopiedDuringAHoliday(t *testing.T) {
 		defer stopAgent()
 		pass(p.T, 2*time.Minute)
 		alerts, err := p.api.ListAlerts(p.Context(), p.org, client.ListAlertsQuery{})
-		p.must(err)
+		require.OK(t, err)
 		if !slices.ContainsFunc(alerts.Items, func(a client.Alert) bool { return a.Rule == "certificate.superseded" }) {
 			p.Errorf("alerts: %+v", alerts.Items)
 		}

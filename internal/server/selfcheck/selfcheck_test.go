@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/health"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 )
@@ -92,9 +93,7 @@ func TestOpenFiles(t *testing.T) {
 func TestFailedStoreEndsTheProcessAndIsRemembered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		record, err := os.Create(filepath.Join(t.TempDir(), "lock"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		defer record.Close()
 		m := newMonitor()
 		m.KeepRecord(record)
@@ -297,9 +296,7 @@ func TestOnlyStalledOrganisationsAreTold(t *testing.T) {
 
 func TestFailureThatCannotBeWrittenIsRemembered(t *testing.T) {
 	record, err := os.Create(filepath.Join(t.TempDir(), "lock"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	defer record.Close()
 	markFailure(record)
 	m := newMonitor()

@@ -4,15 +4,15 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // Earlier releases escaped cells differently. This export of one has formulas in a lock's reason.
 func TestCSVOfAnEarlierReleaseVerifies(t *testing.T) {
 	const key = "keepmq-audit/OPZW5Q2B2XGZTZFBNSU4TF5Z32+1659dbe8+AUKDSBV7DhG5y6RGr9nyMBWRR3gog9TjwDq1B1HIELSh"
 	file, err := os.ReadFile("testdata/earlier-release.csv")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	if v, err := VerifyExport(strings.NewReader(string(file)), key); err != nil || v.Records != 2 {
 		t.Errorf("%+v, %v", v, err)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -23,13 +24,9 @@ func TestRedactedLogVerifies(t *testing.T) {
 	l := newLog(t, 10)
 	before, chosen := checkpoint(t, l), event(5)
 	for _, r := range []Redaction{renaming("device 5", "once"), renaming("once", "twice"), renaming("once", "twice")} {
-		if err := l.Redact(t.Context(), r); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, l.Redact(t.Context(), r))
 	}
-	if err := errors.Join(l.Verify(t.Context(), before), l.CheckTail(t.Context(), before)); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, errors.Join(l.Verify(t.Context(), before), l.CheckTail(t.Context(), before)))
 	for _, c := range []struct {
 		export   Export
 		redacted int64
@@ -44,9 +41,7 @@ func TestRedactedLogVerifies(t *testing.T) {
 		for _, kind := range []string{CSV, JSONLines} {
 			c.export.Kind, c.export.Sizes = kind, []int64{10}
 			var b bytes.Buffer
-			if err := l.Export(t.Context(), &b, c.export); err != nil {
-				t.Fatal(err)
-			}
+			require.OK(t, l.Export(t.Context(), &b, c.export))
 			text := b.String()
 			v, err := VerifyExport(&b, l.VerifierKey(), before)
 			if err != nil || v.Redacted != c.redacted || strings.Contains(text, "device 5") {
@@ -76,9 +71,7 @@ func TestAddressAsTargetIsHashedAndFound(t *testing.T) {
 	l, ctx := newLog(t, 0), store.ForAll(t.Context())
 	e := event(0)
 	e.Target = "ann@example.com"
-	if err := l.db.Update(ctx, func(tx *store.Tx) error { return Append(ctx, tx, e) }); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, l.db.Update(ctx, func(tx *store.Tx) error { return Append(ctx, tx, e) }))
 	check := func(inTheClear bool) {
 		t.Helper()
 		found, _, err := l.Search(ctx, Scope{Org: e.Org}, Filter{Target: e.Target}, Page{})
@@ -97,9 +90,7 @@ func TestAddressAsTargetIsHashedAndFound(t *testing.T) {
 	check(false)
 	run(t, l, `UPDATE audit_search SET target = 'ann@example.com'`)
 	check(true)
-	if err := l.SealOld(ctx); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, l.SealOld(ctx))
 	check(false)
 }
 
@@ -109,9 +100,7 @@ func TestRedactedLogIsPruned(t *testing.T) {
 	addVaried(t, l, 100)
 	before := checkpoint(t, l)
 	everything := Redaction{Person: "ann", Terms: []string{"abc123", "def456"}, Edit: func(r *Record) { r.Target = "gone" }}
-	if err := l.Redact(t.Context(), everything); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, l.Redact(t.Context(), everything))
 	removed := pruneAt(t, l, 50)
 	if removed == 0 || count(t, l, "audit_search WHERE target = 'gone'") == 0 {
 		t.Fatalf("%d records were removed; want some of the redacted ones", removed)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -15,23 +16,17 @@ func TestTargetUnchanged(t *testing.T) {
 		e.RequestID = request
 		return l.db.Update(store.ForAll(ctx), func(tx *store.Tx) error { return Append(ctx, tx, e) })
 	}
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	guarded, guard, err := l.TargetUnchanged(t.Context(), event(0).Org)
-	must(err)
-	must(change(t.Context(), 0, "theirs"))
+	require.OK(t, err)
+	require.OK(t, change(t.Context(), 0, "theirs"))
 	if err := change(guarded, 0, "ours"); err == nil || !guard.Missed() {
 		t.Errorf("a change of the same target is overwritten: %v", err)
 	}
-	must(change(guarded, 2, "ours"))
+	require.OK(t, change(guarded, 2, "ours"))
 	for _, want := range []bool{false, true} {
 		if got, err := l.ChangedByOthers(t.Context(), guard); got != want || err != nil {
 			t.Errorf("changed by others: %v, want %v: %v", got, want, err)
 		}
-		must(change(t.Context(), 2, "theirs"))
+		require.OK(t, change(t.Context(), 2, "theirs"))
 	}
 }

@@ -15,17 +15,11 @@ import (
 	tinkpb "github.com/tink-crypto/tink-go/v2/proto/tink_go_proto"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
-
-func noError(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func change(t testing.TB, r *Ring, fn func(*store.Tx) error) error {
 	return r.db.Update(store.ForAll(t.Context()), fn)
@@ -35,15 +29,15 @@ func change(t testing.TB, r *Ring, fn func(*store.Tx) error) error {
 func addMasterKey(t testing.TB, m *Master) KeyID {
 	t.Helper()
 	u, id, err := m.NewUpdate(nil)
-	noError(t, err)
-	noError(t, m.Apply(t.Context(), u))
+	require.OK(t, err)
+	require.OK(t, m.Apply(t.Context(), u))
 	return id
 }
 
 func rotateAll(t testing.TB, r *Ring) KeyID {
 	t.Helper()
 	id := addMasterKey(t, r.master)
-	noError(t, change(t, r, func(tx *store.Tx) error {
+	require.OK(t, change(t, r, func(tx *store.Tx) error {
 		_, err := r.RotateAll(t.Context(), tx, id, nil)
 		return err
 	}))
@@ -67,19 +61,19 @@ func TestRotationKeepsOldDataAndShutsOutOldKeys(t *testing.T) {
 	staleSealer := sealer(t, stale, "abc123")
 	oldMessage, oldMAC := sealText(s), r.MAC("token")
 	oldSecret, err := r.Seal("secret", []byte("text"))
-	noError(t, err)
+	require.OK(t, err)
 	oldTickets, err := r.TicketKeys(t.Context(), "mqtt", time.Now())
-	noError(t, err)
+	require.OK(t, err)
 
 	rotateAll(t, r)
 
 	newMessage := sealText(s)
 	newSecret, err := r.Seal("secret", []byte("text"))
-	noError(t, err)
+	require.OK(t, err)
 	for _, ring := range []*Ring{r, openRing(t, dir, db)} {
 		for _, sealed := range [][]byte{oldSecret, newSecret} {
 			_, err := ring.Open("secret", sealed)
-			noError(t, err)
+			require.OK(t, err)
 		}
 		if s := sealer(t, ring, "abc123"); !opens(s, oldMessage) || !opens(s, newMessage) || !bytes.Equal(ring.MAC("token"), oldMAC) {
 			t.Error("a message or a hash has not survived the rotation")
@@ -98,7 +92,7 @@ func TestRotationKeepsOldDataAndShutsOutOldKeys(t *testing.T) {
 		}
 	}
 	newTickets, err := r.TicketKeys(t.Context(), "mqtt", time.Now())
-	noError(t, err)
+	require.OK(t, err)
 	if slices.Contains(newTickets, oldTickets[0]) || slices.Contains(newTickets, oldTickets[1]) {
 		t.Error("an old ticket key is still accepted")
 	}
@@ -165,7 +159,7 @@ func TestRotateOrg(t *testing.T) {
 	staleOwn, staleNeighbour := sealer(t, stale, "abc123"), sealer(t, stale, "xyz789")
 	old := sealText(s)
 	rotate := func(tx *store.Tx) error { return r.RotateOrg(t.Context(), tx, "abc123", nil) }
-	noError(t, change(t, r, rotate))
+	require.OK(t, change(t, r, rotate))
 	if opens(staleOwn, sealText(s)) || !opens(staleNeighbour, sealText(neighbour)) {
 		t.Error("exactly one organisation's key must change")
 	}
@@ -189,7 +183,7 @@ func TestDamagedKeyDoesNotPreventRotation(t *testing.T) {
 	create(t, r, "xyz789")
 	id := addMasterKey(t, r.master)
 	var damaged []auth.OrgID
-	noError(t, change(t, r, func(tx *store.Tx) error {
+	require.OK(t, change(t, r, func(tx *store.Tx) error {
 		_, err := tx.ExecContext(t.Context(), `UPDATE data_key SET wrapped = `+dbtest.Blob("00")+` WHERE name = 'org:abc123'`)
 		if err == nil {
 			damaged, err = r.RotateAll(t.Context(), tx, id, nil)
@@ -207,11 +201,11 @@ func TestImportNeverSealsWithTheKeysOfABackup(t *testing.T) {
 	own := sealText(create(t, r, "abc123"))
 	mac := r.MAC("token")
 	secret, err := backup.Seal("secret", []byte("text"))
-	noError(t, err)
+	require.OK(t, err)
 	for org, generations := range map[auth.OrgID]int{"abc123": 3, "xyz789": 2} { // r has the first
 		old := create(t, backup, org)
 		for range 2 {
-			noError(t, change(t, r, func(tx *store.Tx) error { return r.Import(t.Context(), tx, backup, org) }))
+			require.OK(t, change(t, r, func(tx *store.Tx) error { return r.Import(t.Context(), tx, backup, org) }))
 		}
 		s := sealer(t, r, org)
 		if !opens(s, sealText(old)) || opens(old, sealText(s)) || s.generations() != generations {
@@ -222,7 +216,7 @@ func TestImportNeverSealsWithTheKeysOfABackup(t *testing.T) {
 		t.Error("the server's own generation is lost")
 	}
 	restarted, err := OpenWith(t.Context(), r.master, r.db)
-	noError(t, err)
+	require.OK(t, err)
 	if _, err := restarted.Open("secret", secret); err != nil || !bytes.Equal(restarted.MAC("token"), mac) {
 		t.Errorf("the backup's secret does not open (%v), or hashes have changed", err)
 	}
@@ -233,8 +227,8 @@ func TestRotationWritesThroughALink(t *testing.T) {
 	db := openDB(t, dir)
 	r := openRing(t, dir, db)
 	link := filepath.Join(dir, MasterName)
-	noError(t, os.Rename(link, elsewhere))
-	noError(t, os.Symlink(elsewhere, link))
+	require.OK(t, os.Rename(link, elsewhere))
+	require.OK(t, os.Symlink(elsewhere, link))
 	rotateAll(t, r)
 	if target, err := os.Readlink(link); target != elsewhere {
 		t.Errorf("the link is gone: %v", err)
@@ -245,9 +239,9 @@ func TestRotationWritesThroughALink(t *testing.T) {
 func TestCheckNoticesAnOlderFile(t *testing.T) {
 	r := newRing(t)
 	old, err := os.ReadFile(r.master.path)
-	noError(t, err)
+	require.OK(t, err)
 	rotateAll(t, r)
-	noError(t, os.WriteFile(r.master.path, old, 0o600))
+	require.OK(t, os.WriteFile(r.master.path, old, 0o600))
 	if c, _ := r.master.Check(t.Context()); !strings.Contains(c.Problem, "older") {
 		t.Errorf("%+v", c)
 	}
@@ -262,13 +256,13 @@ func TestLargestMasterKeyFits(t *testing.T) {
 	keys := &masterKeys{set: new(tinkpb.Keyset)}
 	for range maxMasterKeys {
 		one, err := new(masterKeys).withNewKey()
-		noError(t, err)
+		require.OK(t, err)
 		keys.set.Key, keys.set.PrimaryKeyId = append(keys.set.Key, one.set.GetKey()...), one.set.GetPrimaryKeyId()
 	}
 	m := new(Master)
 	m.state.Store(&masterState{keys, Protection{Kind: File}})
 	shared, err := m.Share()
-	noError(t, err)
+	require.OK(t, err)
 	if len(shared) > 240<<10 {
 		t.Errorf("%d bytes", len(shared))
 	}
@@ -281,7 +275,7 @@ func TestProtectionNamesCannotLeaveTheirPath(t *testing.T) {
 	vault := func(address, mount, name string) Protection {
 		return Protection{Kind: Vault, Address: address, Mount: mount, Name: name}
 	}
-	noError(t, vault("https://vault.example.com:8200", "team/transit", "keepmq").Validate())
+	require.OK(t, vault("https://vault.example.com:8200", "team/transit", "keepmq").Validate())
 	for _, p := range []Protection{
 		{}, {Kind: "gcp", Name: "k"}, {Kind: File, Name: "k"}, {Kind: Systemd}, {Kind: Systemd, Name: "../key"}, {Kind: Systemd, Name: ".."},
 		{Kind: AWSKMS, Name: "alias/a b"}, {Kind: AWSKMS, Name: "k", Address: "https://example.com"},

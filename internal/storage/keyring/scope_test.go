@@ -2,6 +2,8 @@ package keyring
 
 import (
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestScopeOpensOnlyItsOwnData(t *testing.T) {
@@ -10,9 +12,7 @@ func TestScopeOpensOnlyItsOwnData(t *testing.T) {
 	borrow := func(from *Sealer, scope Scope) *Sealer {
 		key, _ := from.ScopeKey(scope)
 		s, err := ScopedSealer("abc123", scope, key, func(sealed, additional []byte) ([]byte, error) { return from.OpenScoped(scope, sealed, additional) })
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		return s
 	}
 	broker, history := borrow(whole, Messages), borrow(whole, Readings)

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
@@ -34,9 +35,7 @@ func newFixture(t *testing.T) *fixture {
 			SELECT column1 AS id, 'waiting' AS state, 0 AS attempts, 0 AS next_at, '' AS last_error, 0 AS ended_at
 			FROM (VALUES ('a1'), ('a2'), ('b1'), ('b2'))`)
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	f := &fixture{release: make(chan struct{})}
 	f.Outbox = New(Config{
 		DB: db, Table: "sending", Log: slog.New(slog.DiscardHandler), Now: time.Now, Pauses: []time.Duration{time.Second},

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
@@ -37,9 +38,7 @@ func TestSchedule(t *testing.T) {
 					SELECT 'a' AS id, 'waiting' AS state, 0 AS attempts, 0 AS next_at, '' AS last_error, 0 AS ended_at`)
 				return err
 			})
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.OK(t, err)
 			var got []string
 			send := func(context.Context, bool) Result {
 				got = append(got, fmt.Sprint(now.Sub(start).Seconds()))

@@ -8,15 +8,15 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // logSize returns the size of the newest log.
 func logSize(t *testing.T, fs vfs.FS) (size int64) {
 	t.Helper()
 	names, err := fs.List("store")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	newest := ""
 	for _, name := range names {
 		if strings.HasSuffix(name, ".log") {
@@ -24,9 +24,7 @@ func logSize(t *testing.T, fs vfs.FS) (size int64) {
 		}
 	}
 	info, err := fs.Stat(filepath.Join("store", newest))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	return info.Size()
 }
 
@@ -34,9 +32,7 @@ func TestSmallSyncsRarelyMakeALogLonger(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	open := func(fs vfs.FS) *pebble.DB {
 		db, err := OpenStore("store", &pebble.Options{FS: New(fs, func(err error) { t.Error(err) }, nil), FormatMajorVersion: pebble.FormatWALSyncChunks})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		t.Cleanup(func() { _ = db.Close() }) // the test has its results
 		return db
 	}
@@ -44,9 +40,7 @@ func TestSmallSyncsRarelyMakeALogLonger(t *testing.T) {
 	const commits = 600
 	longer, size := 0, int64(0)
 	for i := range commits {
-		if err := db.Set(fmt.Append(nil, i), make([]byte, 100), pebble.Sync); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, db.Set(fmt.Append(nil, i), make([]byte, 100), pebble.Sync))
 		if now := logSize(t, fs); now != size {
 			longer, size = longer+1, now
 		}

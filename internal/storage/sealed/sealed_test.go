@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -17,20 +18,13 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // oldLog returns a database with n audit records as an earlier release stored them.
 func oldLog(t testing.TB, dir string, n int) store.DB {
 	ctx, db := store.ForAll(t.Context()), dbtest.Open(t, dir)
 	ring, err := keyring.Open(ctx, dir, db)
-	must(t, err)
+	require.OK(t, err)
 	sealed.Use(db, ring)
-	must(t, db.Update(ctx, func(tx *store.Tx) error {
+	require.OK(t, db.Update(ctx, func(tx *store.Tx) error {
 		const q = `WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i + 1 < $1)
 			INSERT INTO audit_event (seq, org, number, record) SELECT i, '', i, CAST($2 AS TEXT) FROM n`
 		_, err := tx.ExecContext(ctx, q, n, string(bytes.Repeat([]byte("planted "), 40)))
@@ -52,9 +46,9 @@ func TestUpgradeResumesAndLeavesNoClearText(t *testing.T) {
 		t.Fatal("the upgrade did not fail")
 	}
 	dbtest.Mend(t, db)
-	must(t, sealed.Upgrade(ctx, db, nothingMore))
+	require.OK(t, sealed.Upgrade(ctx, db, nothingMore))
 	read := 0
-	must(t, sealed.AuditRecord.Visit(ctx, db.View, func(_ *store.Tx, x sealed.Cell) error {
+	require.OK(t, sealed.AuditRecord.Visit(ctx, db.View, func(_ *store.Tx, x sealed.Cell) error {
 		if len(x.Value) == 320 {
 			read++
 		}
@@ -64,7 +58,7 @@ func TestUpgradeResumesAndLeavesNoClearText(t *testing.T) {
 		t.Errorf("%d of %d rows can be read", read, rows)
 	}
 	if file, ok := db.(scrubber); ok {
-		must(t, file.Scrub(ctx))
+		require.OK(t, file.Scrub(ctx))
 	}
 	stored := dbtest.Dump(t, db)
 	for _, name := range []string{"keepmq.db", "keepmq.db-wal"} {
@@ -78,7 +72,7 @@ func TestUpgradeResumesAndLeavesNoClearText(t *testing.T) {
 
 func TestValueOpensOnlyInItsPlace(t *testing.T) {
 	ctx := store.ForAll(t.Context())
-	must(t, oldLog(t, t.TempDir(), 1).View(ctx, func(tx *store.Tx) error {
+	require.OK(t, oldLog(t, t.TempDir(), 1).View(ctx, func(tx *store.Tx) error {
 		stored, err := sealed.PersonName.Seal(ctx, tx, "Ann", "1")
 		_, otherRow := sealed.PersonName.Open(ctx, tx, stored, "2")
 		_, otherColumn := sealed.PersonEmail.Open(ctx, tx, stored, "1")
@@ -93,10 +87,10 @@ func BenchmarkUpgradeMillion(b *testing.B) {
 	for b.Loop() {
 		db := oldLog(b, b.TempDir(), 1_000_000)
 		began := time.Now()
-		must(b, sealed.Upgrade(b.Context(), db, nothingMore))
+		require.OK(b, sealed.Upgrade(b.Context(), db, nothingMore))
 		b.ReportMetric(time.Since(began).Seconds(), "s/seal")
 		began = time.Now()
-		must(b, db.(scrubber).Scrub(b.Context()))
+		require.OK(b, db.(scrubber).Scrub(b.Context()))
 		b.ReportMetric(time.Since(began).Seconds(), "s/rebuild")
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
@@ -47,9 +48,7 @@ func TestUpdateShared(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			db := &recordingDB{DB: dbtest.OpenSQLite(t, t.TempDir())}
 			err := db.DB.Update(t.Context(), func(tx *store.Tx) error { return store.Exec(t.Context(), tx, `CREATE TABLE written (n BIGINT)`) })
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.OK(t, err)
 			synctest.Test(t, func(t *testing.T) {
 				first, cancel := context.WithCancel(t.Context())
 				defer cancel()

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/notify/chat/chattest"
@@ -87,7 +88,7 @@ func TestLongOutageEndsWithinAMinute(t *testing.T) {
 	if s.requests > 6 {
 		t.Errorf("%d probes in three minutes", s.requests)
 	}
-	if c := must(s.Alerts.Contact(t.Context(), s.admin, s.org, "cook")); !strings.Contains(c.Warning, "did not arrive") {
+	if c := require.Value(s.Alerts.Contact(t.Context(), s.admin, s.org, "cook")); !strings.Contains(c.Warning, "did not arrive") {
 		t.Errorf("the warning is %q", c.Warning)
 	}
 	s.wantRows(2, `alert WHERE rule = 'contact.failed'`)
@@ -116,7 +117,7 @@ func TestNewDestinationHearsOfStandingAlarms(t *testing.T) {
 
 	// Nobody gets a lone all-clear, as in Alertmanager's issue 878.
 	s.flap(9)
-	must(s.Acknowledge(t.Context(), s.admin, s.org, s.alarms()[1].ID, ""))
+	require.Value(s.Acknowledge(t.Context(), s.admin, s.org, s.alarms()[1].ID, ""))
 	s.set("on-call", func(c *alert.Contact) { c.Address = "carl@example.com" })
 	s.flap(9, 1)
 	s.wantTitles("carl@example.com")
@@ -142,7 +143,7 @@ func TestBouncedAlarmIsSentAfterASuccess(t *testing.T) {
 	s.mails.Refuse("")
 	s.run(time.Minute)
 	s.wantTitles(cook)
-	must(s.Alerts.TestContact(t.Context(), s.admin, s.org, "cook"))
+	require.Value(s.Alerts.TestContact(t.Context(), s.admin, s.org, "cook"))
 	s.run(5 * time.Second)
 	s.wantTitles(cook, "KeepMQ test", "KeepMQ alarm: R on fridge:a, celsius 9")
 }
@@ -206,7 +207,7 @@ func TestDeletedDiscordWebhookIsDisabled(t *testing.T) {
 	s.answer(http.StatusNotFound, `{"message": "Unknown Webhook", "code": 10015}`, "")
 	s.flap(9, 1, 9)
 	s.run(time.Minute)
-	if c := must(s.Alerts.Contact(t.Context(), s.admin, s.org, "discord")); !c.Disabled || s.requests != 1 {
+	if c := require.Value(s.Alerts.Contact(t.Context(), s.admin, s.org, "discord")); !c.Disabled || s.requests != 1 {
 		t.Errorf("disabled: %v, after %d requests", c.Disabled, s.requests)
 	}
 }
@@ -221,10 +222,10 @@ func TestBlockedSMSIsNotDelivered(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	s.addPhone(chattest.UnregisteredNumber, 0)
-	must(s.Alerts.TestContact(t.Context(), s.admin, s.org, "phone"))
+	require.Value(s.Alerts.TestContact(t.Context(), s.admin, s.org, "phone"))
 	s.flap(9)
 	s.run(time.Minute)
-	all := must(s.Alerts.ContactDeliveries(t.Context(), s.admin, s.org, "phone", "", 10))
+	all := require.Value(s.Alerts.ContactDeliveries(t.Context(), s.admin, s.org, "phone", "", 10))
 	for _, d := range all {
 		if d.State != alert.Failed || !strings.Contains(d.Error, "10DLC") {
 			t.Errorf("%+v", d)
@@ -299,7 +300,7 @@ func TestLateAllClearTellsNothingOfTheNextCustomer(t *testing.T) {
 	s.flap(9)
 	s.away(true)
 	s.flap(1)
-	s.check(s.Devices.ChangeGroupDevices(t.Context(), s.admin, s.org, "altona", nil, names("fridge:a")))
+	require.OK(t, s.Devices.ChangeGroupDevices(t.Context(), s.admin, s.org, "altona", nil, names("fridge:a")))
 	s.flap(12)
 	s.away(false)
 	s.run(time.Minute)

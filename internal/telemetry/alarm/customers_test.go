@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 )
@@ -21,8 +22,8 @@ func TestCustomerHearsOfHerOwnDevices(t *testing.T) {
 	o.contact("staff", alert.Contact{})
 	o.edit(func(r *Rule) { r.Notify = []string{"staff"} })
 	o.sendEach([]string{"fridge:a", "fridge:b", "pump:c"}, 9)
-	o.check(o.Alerts.Raise(ctx, alert.Alert{Org: o.org, Rule: "certificate.lockout"}))
-	o.check(o.Devices.ChangeGroupDevices(ctx, o.admin, o.org, "bob", nil, names("pump:c"))) // while its e-mail waits
+	require.OK(t, o.Alerts.Raise(ctx, alert.Alert{Org: o.org, Rule: "certificate.lockout"}))
+	require.OK(t, o.Devices.ChangeGroupDevices(ctx, o.admin, o.org, "bob", nil, names("pump:c"))) // while its e-mail waits
 	hers := o.wantMails("ann", "Frost alarm: R on fridge:a, celsius 9")[0]
 	his := o.wantMails("bob", "Frost alarm: R on fridge:b, celsius 9")[0]
 	if !strings.Contains(hers.Text, "/ack/") || strings.Contains(his.Text, "/ack/") {
@@ -30,8 +31,8 @@ func TestCustomerHearsOfHerOwnDevices(t *testing.T) {
 	}
 
 	id := path.Base(path.Dir(hers.Path("/ack/")))
-	told, x := must(o.Notifications(ctx, ann, o.org, id)), must(o.Explain(ctx, ann, o.org, "R", "a"))
-	if seen := fmt.Sprint(told, x, must(o.Rules(ctx, ann, o.org))); len(told) != 1 || len(x.Contacts) != 1 || strings.Contains(seen, "staff") {
+	told, x := require.Value(o.Notifications(ctx, ann, o.org, id)), require.Value(o.Explain(ctx, ann, o.org, "R", "a"))
+	if seen := fmt.Sprint(told, x, require.Value(o.Rules(ctx, ann, o.org))); len(told) != 1 || len(x.Contacts) != 1 || strings.Contains(seen, "staff") {
 		t.Errorf("she sees other contacts: %s", seen)
 	}
 	_, err := o.Notifications(ctx, bob, o.org, id)
@@ -62,10 +63,10 @@ func TestCustomerMutesHerOwnDevices(t *testing.T) {
 	o.sendEach([]string{"fridge:a", "fridge:b"}, 9)
 	o.wantPosts("staff opened fridge:b")
 	o.wantCode(o.Unmute(ctx, bob, o.org, m.ID), errs.NotFound)
-	if all := must(o.Mutes(ctx, bob, o.org)); len(all) != 0 {
+	if all := require.Value(o.Mutes(ctx, bob, o.org)); len(all) != 0 {
 		t.Errorf("%+v", all)
 	}
-	o.check(o.Devices.ChangeGroupDevices(ctx, o.admin, o.org, "ann", nil, names("fridge:a")))
+	require.OK(t, o.Devices.ChangeGroupDevices(ctx, o.admin, o.org, "ann", nil, names("fridge:a")))
 	o.wait(time.Minute)
 	o.wantPosts("staff opened fridge:a")
 }
@@ -85,7 +86,7 @@ func TestStormAmongCustomers(t *testing.T) {
 	o.sendEach(all, 9)
 	o.restart(10)
 	o.pass(1)
-	o.check(o.Devices.ChangeGroupDevices(t.Context(), o.admin, o.org, "ann", nil, names(all[1:21]...))) // while her count waits
+	require.OK(t, o.Devices.ChangeGroupDevices(t.Context(), o.admin, o.org, "ann", nil, names(all[1:21]...))) // while her count waits
 	count := o.wantMails("ann", "Frost alarm: R on fridge:f000000, celsius 9", "Frost alarm: R, 9 alarms")[1]
 	if slices.ContainsFunc(all[1:21], func(source string) bool { return strings.Contains(count.Text, source) }) {
 		t.Error(count.Text)
@@ -93,7 +94,7 @@ func TestStormAmongCustomers(t *testing.T) {
 	o.wantMails("bob", "Frost alarm: R on fridge:f000030, celsius 9")
 	n := o.wantPosts("staff opened 59")[0].Data.Alarm
 	o.wantRows(1, `alert WHERE id = '`+n.ID+`'`)
-	if told := must(o.Notifications(t.Context(), o.admin, o.org, o.alarms()[59].ID)); len(n.Devices) != maxSample || !told[len(told)-1].Bundled {
+	if told := require.Value(o.Notifications(t.Context(), o.admin, o.org, o.alarms()[59].ID)); len(n.Devices) != maxSample || !told[len(told)-1].Bundled {
 		t.Errorf("%+v, %+v", n, told)
 	}
 
@@ -107,7 +108,7 @@ func TestStormAmongCustomers(t *testing.T) {
 		o.pass(10)
 		o.wantPosts("boss opened 29")
 	}
-	o.check(o.Delete(t.Context(), o.admin, o.org, "R"))
+	require.OK(t, o.Delete(t.Context(), o.admin, o.org, "R"))
 	o.wait(24 * time.Hour)
 	o.wantPosts("staff resolved 59", "boss resolved 29")
 	o.wantMails("cat", "Frost: 3 alerts of the last day")

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -15,7 +16,7 @@ import (
 func (w *world) handOver(source, to string, date time.Time) {
 	w.t.Helper()
 	n := devices.NewHandover{Device: records.SplitName(source), To: to, Date: date}
-	w.check(w.Devices.HandOver(w.t.Context(), w.admin, w.org, n, new(devices.HandoverResult)))
+	require.OK(w.t, w.Devices.HandOver(w.t.Context(), w.admin, w.org, n, new(devices.HandoverResult)))
 }
 
 // startAgo sets the world's clock some time behind the registry's, by which a hand-over is made.
@@ -46,9 +47,9 @@ func TestAlarmsOfAHandedOverDevice(t *testing.T) {
 	former, next := w.key([]string{"former"}, rights...), w.key([]string{"next"}, rights...)
 	for reading, a := range map[string]iam.Actor{"21.5": former, "33.5": next} {
 		listed, _, err := w.List(ctx, a, w.org, Filter{Cleared: true}, iam.Page{Limit: 10})
-		w.check(err)
+		require.OK(t, err)
 		stood, _, err := w.During(ctx, a, w.org, time.Unix(0, 0), time.Now().AddDate(1, 0, 0), func(string) bool { return true })
-		w.check(err)
+		require.OK(t, err)
 		for _, all := range [][]Alarm{listed, stood} {
 			if len(all) != 1 || !strings.Contains(all[0].Summary, reading) {
 				t.Errorf("want only the alarm at %s, got %+v", reading, all)

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/notify/chat/chattest"
 	"github.com/keepmq/keepmq/internal/notify/webhook"
@@ -107,14 +108,14 @@ func (s *shop) add(name, destination string, c alert.Contact) {
 	c.Org, c.Name = s.org, name
 	s.pointAt(&c, destination)
 	_, _, err := s.Alerts.CreateContact(s.t.Context(), s.admin, c)
-	s.check(err)
+	require.OK(s.t, err)
 	s.confirm()
 }
 
 func (s *shop) set(name string, edit func(*alert.Contact)) {
 	s.t.Helper()
 	_, err := s.Alerts.UpdateContact(s.t.Context(), s.admin, s.org, name, edit)
-	s.check(err)
+	require.OK(s.t, err)
 	s.confirm()
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -53,7 +54,7 @@ func (w *world) countTransitions() *int {
 
 func (w *world) wantNoLatePeriods() {
 	w.t.Helper()
-	if n := must(store.Value[int](store.ForAll(w.t.Context()), w.DB, `SELECT COUNT(*) FROM alarm_late`)); n > 0 {
+	if n := require.Value(store.Value[int](store.ForAll(w.t.Context()), w.DB, `SELECT COUNT(*) FROM alarm_late`)); n > 0 {
 		w.t.Errorf("%d periods are left", n)
 	}
 }
@@ -185,9 +186,9 @@ func TestLateReadingsOfADeletedDevice(t *testing.T) {
 	w, ctx := newWorld(t, records.ProfileIoT2), t.Context()
 	w.create(Rule{Above: new(8.0)})
 	w.upload("fridge:a", 0, 0, 4, 30, 4, 20, 20, 10, 4)
-	w.check(w.Devices.DeleteDevice(ctx, w.admin, w.org, "fridge", "a"))
+	require.OK(t, w.Devices.DeleteDevice(ctx, w.admin, w.org, "fridge", "a"))
 	_, _, err := w.Devices.CreateDevice(ctx, w.admin, records.Device{Org: w.org, Type: "fridge", ID: "a"})
-	w.check(err)
+	require.OK(t, err)
 	w.wantNoLatePeriods()
 	w.pass(4)
 	w.want()
@@ -328,7 +329,7 @@ func TestLateAlarmsAgainstAReference(t *testing.T) {
 			}
 			readings := named("fridge:a", "celsius", some)
 			if seed%3 == 1 && random.IntN(4) == 0 {
-				w.check(w.Observe(t.Context(), w.org, readings))
+				require.OK(t, w.Observe(t.Context(), w.org, readings))
 				w.Stored(w.org, errors.New("the disk is full"))
 				w.restart(0)
 			}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/cluster/worklink/linktest"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -28,7 +29,7 @@ func (w *world) newLeader() *leader {
 	var m rpc.Mux
 	l := &leader{world: w, lender: w.Lend(w.org, &m)}
 	link := linktest.Leaders{Serve: func(_ context.Context, nc net.Conn) { rpc.Open(nc, &m).Wait() }}
-	l.borrower = &borrower{conn: rpc.Open(must(link.Dial(w.t.Context(), w.org, 0)), nil)}
+	l.borrower = &borrower{conn: rpc.Open(require.Value(link.Dial(w.t.Context(), w.org, 0)), nil)}
 	w.t.Cleanup(func() {
 		link.Cut()
 		l.borrower.conn.Wait()
@@ -38,10 +39,10 @@ func (w *world) newLeader() *leader {
 
 // record runs meanwhile after the readings are judged, and before they are stored.
 func (l *leader) record(readings []tsdb.Reading, meanwhile func()) {
-	l.check(l.borrower.Observe(l.t.Context(), readings, l.lender.Changed()))
+	require.OK(l.t, l.borrower.Observe(l.t.Context(), readings, l.lender.Changed()))
 	meanwhile()
-	must(l.History.Store.Append(l.t.Context(), l.org, readings, nil))
-	l.check(l.borrower.Stored(l.t.Context(), readings, l.lender.Changed()))
+	require.Value(l.History.Store.Append(l.t.Context(), l.org, readings, nil))
+	require.OK(l.t, l.borrower.Stored(l.t.Context(), readings, l.lender.Changed()))
 }
 
 func (l *leader) send(source string, value float64) {
@@ -51,7 +52,7 @@ func (l *leader) send(source string, value float64) {
 
 func (l *leader) pass(seconds int) {
 	for range seconds {
-		l.check(l.borrower.Advance(l.t.Context(), l.millis()+1000))
+		require.OK(l.t, l.borrower.Advance(l.t.Context(), l.millis()+1000))
 		l.world.pass(1)
 	}
 }
@@ -97,7 +98,7 @@ func TestLoansChangeNoAlarm(t *testing.T) {
 			case n == 1:
 				both(func(w *world) { w.edit(func(r *Rule) { r.Above = new(values[source]) }) })
 			case n == 2:
-				both(func(w *world) { w.check(w.History.Delete(t.Context(), w.admin, w.org, source, "")) })
+				both(func(w *world) { require.OK(t, w.History.Delete(t.Context(), w.admin, w.org, source, "")) })
 			case n < 25:
 				plain.pass(1)
 				lent.pass(1)
@@ -130,7 +131,7 @@ func TestQuietReadingsNeedNoControl(t *testing.T) {
 	}
 	l.pass(1)
 	l.send("fridge:a", 1)
-	l.check(l.borrower.conn.Close())
+	require.OK(t, l.borrower.conn.Close())
 	for range 5 {
 		l.send("fridge:a", 1)
 		l.pass(1)
@@ -147,7 +148,7 @@ func TestChangesDuringALeadersBatch(t *testing.T) {
 	l.send("fridge:b", 1)
 	l.second++
 	l.record(named("fridge:b", "celsius", untimed(l.second, 9)), func() {
-		l.check(l.Devices.ChangeGroupDevices(t.Context(), l.admin, l.org, "cold", names("fridge:b"), nil))
+		require.OK(t, l.Devices.ChangeGroupDevices(t.Context(), l.admin, l.org, "cold", names("fridge:b"), nil))
 		l.second += 3600
 		l.world.pass(1)
 	})
@@ -202,11 +203,11 @@ func TestUncoveredDevicesNeedNoControl(t *testing.T) {
 		t.Errorf("watches that were never lent are recalled: %v", recalled)
 	}
 	l.send("fridge:b", 1)
-	l.check(l.Devices.ChangeGroupDevices(t.Context(), l.admin, l.org, "cold", nil, names("fridge:b")))
+	require.OK(t, l.Devices.ChangeGroupDevices(t.Context(), l.admin, l.org, "cold", nil, names("fridge:b")))
 	l.second += 3600
 	l.pass(1)
 	l.send("fridge:a", 1)
-	l.check(l.borrower.conn.Close())
+	require.OK(t, l.borrower.conn.Close())
 	l.send("pump:c", 9)
 	l.send("fridge:b", 9)
 }
@@ -219,7 +220,7 @@ func TestGroupTooLargeToSend(t *testing.T) {
 	l.create(Rule{Above: new(8.0), Group: "cold"})
 	for _, source := range []string{"fridge:b", "pump:c"} { // the first makes the group too large
 		l.send(source, 1)
-		l.check(l.Devices.ChangeGroupDevices(t.Context(), l.admin, l.org, "cold", names(source), nil))
+		require.OK(t, l.Devices.ChangeGroupDevices(t.Context(), l.admin, l.org, "cold", names(source), nil))
 		l.second += 3600
 		l.pass(1)
 		l.send(source, 9)
@@ -229,7 +230,7 @@ func TestGroupTooLargeToSend(t *testing.T) {
 		t.Error("the borrower has the members")
 	}
 	l.send("pump:d", 9)
-	l.check(l.borrower.conn.Close())
+	require.OK(t, l.borrower.conn.Close())
 	l.send("pump:d", 9) // this needs no control
 }
 
@@ -239,8 +240,8 @@ func TestHistoryDeletedDuringALeadersBatch(t *testing.T) {
 	l.create(Rule{Silent: 2 * time.Second})
 	readings := named("fridge:a", "celsius", untimed(l.second, 1))
 	l.record(readings, func() {})
-	l.check(l.History.Delete(ctx, l.admin, l.org, "fridge:a", ""))
-	l.check(l.borrower.Stored(ctx, readings, l.lender.Changed()))
+	require.OK(t, l.History.Delete(ctx, l.admin, l.org, "fridge:a", ""))
+	require.OK(t, l.borrower.Stored(ctx, readings, l.lender.Changed()))
 	l.pass(4)
 	l.want()
 }
@@ -276,7 +277,7 @@ func TestBatchThatIsJudgedAgain(t *testing.T) {
 	other.send("fridge:b", 1)
 	w.second = 3
 	readings := named("fridge:a", "celsius", untimed(1, 9), untimed(2, 1), untimed(3, 9))
-	w.check(own.borrower.Observe(ctx, readings, own.lender.Changed()))
+	require.OK(t, own.borrower.Observe(ctx, readings, own.lender.Changed()))
 	own.crash()
 	own.record(readings, other.crash)
 	w.want("fridge:a cleared", "fridge:a active")

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/zones"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
@@ -20,21 +21,21 @@ func TestMessageIsEnoughToActOn(t *testing.T) {
 	s.group("rival", "fridge:a")
 	s.exec(`UPDATE resource_group SET name = 'Altona shop' WHERE id = 'altona'`)
 	displays := map[string]history.Display{"celsius": {Label: "Temperature", Unit: "°C", Decimals: new(1)}}
-	s.check(s.History.SetTypeDisplays(t.Context(), s.admin, s.org, "fridge", displays))
+	require.OK(t, s.History.SetTypeDisplays(t.Context(), s.admin, s.org, "fridge", displays))
 	s.add("boss", cook, alert.Contact{Options: alert.Options{Hours: "00:00-24:00 Asia/Tokyo", Groups: []string{"altona"}}})
 	s.add("chat", chat, alert.Contact{})
 	s.edit(func(r *Rule) { r.Escalate = []Step{{time.Minute, "boss"}} })
 	s.flap(8.04, 0.1+0.2+12)
 	s.run(time.Minute)
 
-	raised := s.alarms()[0].Raised.In(must(zones.Load("Asia/Tokyo"))).Format("2006-01-02 15:04:05 JST")
+	raised := s.alarms()[0].Raised.In(require.Value(zones.Load("Asia/Tokyo"))).Format("2006-01-02 15:04:05 JST")
 	mail := s.wantTitles(cook, "Frost alarm not acknowledged: R on Ice cream (fridge:a), Temperature 12.3 °C")
 	s.wantText(mail, "Groups: Altona shop", "Place: Back room", "Reading now: 12.3 °C", "Reading when raised: 8.04 °C", raised, "Temperature above 8 °C")
 	s.wantNoText(mail, "keepmq alarm", "rival")
 	s.wantText(s.wantTitles(chat, "Alarm: R on Ice cream (fridge:a), Temperature 8.04 °C"), "Groups: Altona shop, rival.", raised)
 
 	link := s.mails.All(cook)[0].Path("/ack/")
-	page := must(s.Linked(t.Context(), s.org, s.alarms()[0].ID, path.Base(link)))
+	page := require.Value(s.Linked(t.Context(), s.org, s.alarms()[0].ID, path.Base(link)))
 	if page.Latest != "12.3 °C" || page.Device.Name != "Ice cream" || len(page.Device.Groups) != 1 {
 		t.Errorf("%+v", page)
 	}
@@ -47,7 +48,7 @@ func TestMessageShowsAFormulasInputs(t *testing.T) {
 		"celsius": {Formula: &reading.Formula{Text: "supply - `return` + metadata.offset"}},
 		"supply":  {Label: "Supply", Unit: "°C"},
 	}
-	s.check(s.History.SetTypeDisplays(t.Context(), s.admin, s.org, "fridge", displays))
+	require.OK(t, s.History.SetTypeDisplays(t.Context(), s.admin, s.org, "fridge", displays))
 	s.exec(`UPDATE device SET metadata = '{"offset":0.5}' WHERE id = 'a'`)
 	s.add("cook", cook, alert.Contact{})
 	for channel, value := range map[string]float64{"supply": 50, "return": 41, "other": 77} {
@@ -74,17 +75,17 @@ func TestCountIsEscalatedAndAcknowledgedByItsLink(t *testing.T) {
 
 	s.wantCode(s.AcknowledgeLinked(t.Context(), s.org, id, proof[1:], ""), errs.NotFound)
 	s.wantCode(s.AcknowledgeLinked(t.Context(), "theirs", id, proof, ""), errs.NotFound)
-	s.check(s.Devices.ChangeGroupDevices(t.Context(), s.admin, s.org, "altona", nil, names(fridges[7])))
-	if page := must(s.Linked(t.Context(), s.org, id, proof)); page.Active != 6 || len(page.Devices) != 6 {
+	require.OK(t, s.Devices.ChangeGroupDevices(t.Context(), s.admin, s.org, "altona", nil, names(fridges[7])))
+	if page := require.Value(s.Linked(t.Context(), s.org, id, proof)); page.Active != 6 || len(page.Devices) != 6 {
 		t.Errorf("%+v", page)
 	}
 	s.wantRows(0, `alarm WHERE state = 'acknowledged'`)
-	s.check(s.AcknowledgeLinked(t.Context(), s.org, id, proof, ""))
+	require.OK(t, s.AcknowledgeLinked(t.Context(), s.org, id, proof, ""))
 	s.wantRows(6, `alarm WHERE state = 'acknowledged'`)
 
 	s.sendEach(fridges, 1)
 	s.run(5 * time.Second)
-	if page := must(s.Linked(t.Context(), s.org, id, proof)); page.State != Cleared {
+	if page := require.Value(s.Linked(t.Context(), s.org, id, proof)); page.State != Cleared {
 		t.Errorf("%+v", page)
 	}
 	s.set("boss", func(c *alert.Contact) { c.Address = "next@example.com" })

@@ -17,6 +17,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/mail"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -67,7 +68,7 @@ func newOffice(t testing.TB) *office {
 	roots.AddCert(receiver.Certificate())
 	c := o.Alerts.Config
 	c.Webhooks = webhook.New(webhook.Guard{Allowed: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}, roots)
-	c.Mail = must(mail.New(mail.Config{Server: o.mails.Addr, From: "keepmq@example.org", Roots: o.mails.Roots}))
+	c.Mail = require.Value(mail.New(mail.Config{Server: o.mails.Addr, From: "keepmq@example.org", Roots: o.mails.Roots}))
 	c.Server, c.Now = func() string { return "https://mq.example.org" }, func() time.Time { return o.now() }
 	o.Alerts = alert.New(c)
 	const week = 7 * 24 * time.Hour
@@ -80,7 +81,7 @@ func newOffice(t testing.TB) *office {
 func (o *office) exec(query string, args ...any) {
 	o.t.Helper()
 	ctx := store.ForAll(o.t.Context())
-	o.check(o.DB.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, query, args...) }))
+	require.OK(o.t, o.DB.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, query, args...) }))
 }
 
 // contact adds a webhook to the receiver.
@@ -88,7 +89,7 @@ func (o *office) contact(name string, c alert.Contact) {
 	o.t.Helper()
 	c.Org, c.Name, c.URL = o.org, name, cmp.Or(c.URL, o.url+"/to/"+name)
 	_, _, err := o.Alerts.CreateContact(o.t.Context(), o.admin, c)
-	o.check(err)
+	require.OK(o.t, err)
 }
 
 // customer adds a member who is limited to a group of her name, and subscribes her.
@@ -99,7 +100,7 @@ func (o *office) customer(name, role, often string, sources ...string) iam.Actor
 	o.exec(`INSERT INTO member (org, person, role, limited, created_at) VALUES ($1, $2, $3, TRUE, 1)`, o.org, name, role)
 	o.exec(`INSERT INTO resource_group_holder (org, kind, holder, group_id) VALUES ($1, $2, $3, $3)`, o.org, int(auth.Person), name)
 	a := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: name}}
-	o.check(o.Alerts.Choose(o.t.Context(), a, alert.Choice{Org: o.org, Severity: alert.Low, Often: often}))
+	require.OK(o.t, o.Alerts.Choose(o.t.Context(), a, alert.Choice{Org: o.org, Severity: alert.Low, Often: often}))
 	return a
 }
 
@@ -138,7 +139,7 @@ func (o *office) mute(a iam.Actor, m Mute, length time.Duration) Mute {
 		o.exec(`UPDATE resource_group SET created_at = 1`) // the registry has the real clock
 	}
 	m, err := o.Mute(o.t.Context(), a, o.org, m)
-	o.check(err)
+	require.OK(o.t, err)
 	return m
 }
 
@@ -148,7 +149,7 @@ func (o *office) deliver() {
 	for more := true; more; {
 		var err error
 		more, err = o.Alerts.SendDue(o.t.Context())
-		o.check(err)
+		require.OK(o.t, err)
 	}
 }
 

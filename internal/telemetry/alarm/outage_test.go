@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -29,12 +30,12 @@ func TestEngineOutage(t *testing.T) {
 	db, log, ring := base.DB, base.Log, base.Ring
 	local := remotetest.Open(t)
 	r := base.Registry
-	must(r.Orgs.CreateOrg(ctx, root, records.Org{ID: org, Profile: records.ProfilePlain}))
+	require.Value(r.Orgs.CreateOrg(ctx, root, records.Org{ID: org, Profile: records.ProfilePlain}))
 	sessionID := engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.User, ID: "u"}}
-	c := must(local.Claim(ctx, engine.Claim{ID: sessionID, Expiry: time.Hour, Sink: sink{engine.NewSignals()}}))
-	must(c.Session.Subscribe(ctx, []engine.Subscription{{Filter: must(topic.ParseFilter("+/alarm")), QoS: 1}}))
+	c := require.Value(local.Claim(ctx, engine.Claim{ID: sessionID, Expiry: time.Hour, Sink: sink{engine.NewSignals()}}))
+	require.Value(c.Session.Subscribe(ctx, []engine.Subscription{{Filter: require.Value(topic.ParseFilter("+/alarm")), QoS: 1}}))
 	sealer := func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }
-	readings := must(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: sealer}))
+	readings := require.Value(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: sealer}))
 	t.Cleanup(func() { readings.Close() })
 	alerts := alert.New(alert.Config{DB: db, Ring: ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Log: log})
 
@@ -59,7 +60,7 @@ func TestEngineOutage(t *testing.T) {
 	if _, err := h.Configure(ctx, root, org, history.Change{Enabled: new(true), Topics: []string{"pump"}}); !engine.Away(err) {
 		t.Fatal(err)
 	}
-	must(s.Create(ctx, root, org, Rule{Name: "hot", Channel: "t", Above: new(5.0), Severity: alert.High}))
+	require.Value(s.Create(ctx, root, org, Rule{Name: "hot", Channel: "t", Above: new(5.0), Severity: alert.High}))
 	h.Start(ctx)
 	remotetest.Run(t, h.Run)
 	remotetest.Run(t, s.Run)
@@ -67,9 +68,9 @@ func TestEngineOutage(t *testing.T) {
 	in.Await(t, "history subscribes", auth.Principal{Org: org}, func(s engine.Stats) bool { return s.Subscriptions == 2 })
 	for n, payload := range []string{`{"t":1}`, `{"t":9}`} {
 		in.Down()
-		local.Publish(ctx, &engine.Message{Org: org, Topic: must(topic.ParseName("pump")), QoS: 1, Payload: []byte(payload)}, nil)
+		local.Publish(ctx, &engine.Message{Org: org, Topic: require.Value(topic.ParseName("pump")), QoS: 1, Payload: []byte(payload)}, nil)
 		in.Recover(t)
-		remotetest.Soon(t, "each event is recorded once", func() bool { return seen.Load() == int64(n+1) })
+		require.Eventually(t, 8*time.Second, "each event is recorded once", func() bool { return seen.Load() == int64(n+1) })
 	}
 	out.Recover(t)
 	out.Await(t, "the alarm is published", auth.Principal{Org: org, Kind: auth.User, ID: "u"}, func(s engine.Stats) bool { return s.Queued == 1 })
@@ -94,10 +95,3 @@ func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 type sink struct{ *engine.Signals }
 
 func (sink) Deliver(*engine.Message, engine.Delivery) {}
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}

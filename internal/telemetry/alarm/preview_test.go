@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
@@ -34,7 +35,7 @@ func TestPreviewAgreesWithAlarms(t *testing.T) {
 		raised[a.Rule]++
 	}
 	for _, r := range rules {
-		if p := must(w.Preview(t.Context(), w.admin, w.org, r)); p.Alarms != raised[r.Name] || p.Alarms == 0 || p.Partial {
+		if p := require.Value(w.Preview(t.Context(), w.admin, w.org, r)); p.Alarms != raised[r.Name] || p.Alarms == 0 || p.Partial {
 			t.Errorf("%s: %+v, but it raised %d", r.Name, p, raised[r.Name])
 		}
 	}
@@ -53,7 +54,7 @@ func TestPreviewOfALargeFleetIsPartial(t *testing.T) {
 		readings = append(readings, named(fmt.Sprint("fridge:", i), "celsius", untimed(w.second, 9))...)
 	}
 	w.store(readings)
-	if p := must(w.Preview(t.Context(), w.admin, w.org, Rule{Channel: "celsius", Above: new(8.0)})); !p.Partial || p.Alarms != p.Sources {
+	if p := require.Value(w.Preview(t.Context(), w.admin, w.org, Rule{Channel: "celsius", Above: new(8.0)})); !p.Partial || p.Alarms != p.Sources {
 		t.Errorf("%+v", p)
 	}
 }
@@ -61,8 +62,8 @@ func TestPreviewOfALargeFleetIsPartial(t *testing.T) {
 func TestChannelByLabel(t *testing.T) {
 	t.Parallel()
 	w, ctx := newWorld(t, records.ProfileIoT2), t.Context()
-	w.check(w.History.SetTypeDisplays(ctx, w.admin, w.org, "fridge", map[string]history.Display{"celsius": {Label: "Temperature"}}))
-	w.check(w.History.SetTypeDisplays(ctx, w.admin, w.org, "pump", map[string]history.Display{"t": {Label: "Temperature"}, "u": {Label: "celsius"}}))
+	require.OK(t, w.History.SetTypeDisplays(ctx, w.admin, w.org, "fridge", map[string]history.Display{"celsius": {Label: "Temperature"}}))
+	require.OK(t, w.History.SetTypeDisplays(ctx, w.admin, w.org, "pump", map[string]history.Display{"t": {Label: "Temperature"}, "u": {Label: "celsius"}}))
 	if _, err := w.ChannelFor(ctx, w.admin, w.org, Rule{Channel: "Temperature"}); !strings.HasSuffix(errs.Message(err), "celsius, t") {
 		t.Errorf("an ambiguous label: %v", err)
 	}
@@ -73,7 +74,7 @@ func TestChannelByLabel(t *testing.T) {
 		{Channel: "celsius"}:                  "celsius",
 		{Channel: "unknown"}:                  "unknown",
 	} {
-		if got := must(w.ChannelFor(ctx, w.admin, w.org, *r)); got != want {
+		if got := require.Value(w.ChannelFor(ctx, w.admin, w.org, *r)); got != want {
 			t.Errorf("%+v: %q, want %q", r, got, want)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -42,13 +42,13 @@ func TestRecorderProgress(t *testing.T) {
 		return p.Through
 	}
 	begun := time.Now().UnixMilli()
-	remotetest.Soon(t, "an idle recorder advances", func() bool { return through() > begun })
+	require.Eventually(t, 8*time.Second, "an idle recorder advances", func() bool { return through() > begun })
 
-	w.Engine.Publish(t.Context(), &engine.Message{Org: w.org, Topic: must(topic.ParseName("pump")), QoS: 1, Payload: []byte("1")}, nil)
-	remotetest.Soon(t, "the recorder tries twice", func() bool { return through() > 0 && attempts.Load() >= 2 })
+	w.Engine.Publish(t.Context(), &engine.Message{Org: w.org, Topic: require.Value(topic.ParseName("pump")), QoS: 1, Payload: []byte("1")}, nil)
+	require.Eventually(t, 8*time.Second, "the recorder tries twice", func() bool { return through() > 0 && attempts.Load() >= 2 })
 	if got := through(); got > arrived.Load() {
 		t.Errorf("the progress is %d ms beyond an event that waits", got-arrived.Load())
 	}
 	recovered.Store(true)
-	remotetest.Soon(t, "the recorder catches up", func() bool { return through() > arrived.Load() })
+	require.Eventually(t, 8*time.Second, "the recorder catches up", func() bool { return through() > arrived.Load() })
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -19,9 +20,9 @@ func (w *world) listen(e engine.Engine, name string, most int) (queued func() in
 	ctx := w.t.Context()
 	owner := auth.Principal{Org: w.org, Kind: auth.User, ID: name}
 	claim := engine.Claim{ID: engine.SessionID{Owner: owner}, Expiry: time.Hour, Queue: most, Sink: sink{engine.NewSignals()}}
-	session := must(e.Claim(ctx, claim)).Session
-	must(session.Subscribe(ctx, []engine.Subscription{{Filter: must(topic.ParseFilter("iot-2/type/+/id/+/alarm")), QoS: 1}}))
-	return func() int64 { return must(e.Stats(ctx, owner)).Queued }
+	session := require.Value(e.Claim(ctx, claim)).Session
+	require.Value(session.Subscribe(ctx, []engine.Subscription{{Filter: require.Value(topic.ParseFilter("iot-2/type/+/id/+/alarm")), QoS: 1}}))
+	return func() int64 { return require.Value(e.Stats(ctx, owner)).Queued }
 }
 
 func (w *world) publish() error {
@@ -37,9 +38,9 @@ func TestFullQueueHoldsUpNoAlarm(t *testing.T) {
 	for _, value := range []float64{9, 1} {
 		w.send("fridge:a", value)
 		w.send("fridge:b", value)
-		w.check(w.publish())
+		require.OK(t, w.publish())
 	}
-	w.check(w.publish())
+	require.OK(t, w.publish())
 	if n := healthy(); n != 4 {
 		t.Errorf("the healthy subscriber has %d messages, want 4", n)
 	}
@@ -73,7 +74,7 @@ func TestFailedAlarmMessageRepeatsNoOther(t *testing.T) {
 		t.Fatalf("%d messages during the outage, want 1", n)
 	}
 	w.Engine = e
-	w.check(w.publish())
+	require.OK(t, w.publish())
 	if n := queued(); n != 2 {
 		t.Errorf("%d messages after the outage, want 2", n)
 	}

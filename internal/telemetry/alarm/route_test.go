@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/notify/chat/chattest"
@@ -27,10 +28,10 @@ func TestContactsGetWhatTheyChose(t *testing.T) {
 	o.contact("named", alert.Contact{Gets: alert.GetsNamed})
 	o.contact("off", alert.Contact{Disabled: true})
 	o.sendEach([]string{"fridge:a", "pump:c"}, 9)
-	o.check(o.Alerts.Raise(t.Context(), alert.Alert{Org: o.org, Rule: "certificate.lockout"}))
+	require.OK(t, o.Alerts.Raise(t.Context(), alert.Alert{Org: o.org, Rule: "certificate.lockout"}))
 	o.wantPosts("all opened fridge:a", "all opened pump:c", "hall opened fridge:a", "pumps opened pump:c", "ops opened 0")
 
-	x := must(o.Explain(t.Context(), o.admin, o.org, "R", "a"))
+	x := require.Value(o.Explain(t.Context(), o.admin, o.org, "R", "a"))
 	reasons := map[string]string{"all": "now", "hall": "now", "pumps": "condition", "other": "other rules", "high": "severity", "ops": "own alerts",
 		"named": "name it", "off": "disabled"}
 	for _, v := range x.Contacts {
@@ -41,7 +42,7 @@ func TestContactsGetWhatTheyChose(t *testing.T) {
 
 	o.contact("late", alert.Contact{Options: alert.Options{Where: `id = "a"`}})
 	_, _, err := o.Alerts.CreateWebhook(t.Context(), o.admin, alert.Contact{Org: o.org, Name: "program", URL: o.url + "/to/program"})
-	o.check(err)
+	require.OK(t, err)
 	o.exec(`UPDATE contact SET created_at = created_at + 1000 WHERE name = 'program'`)
 	o.pass(1)
 	o.wantPosts("late opened fridge:a")
@@ -82,14 +83,14 @@ func TestEscalation(t *testing.T) {
 	// OnCall 4654 and 3111: nothing follows an acknowledgement, not even what was queued.
 	o.wait(time.Hour)
 	id := o.alarms()[0].ID
-	must(o.Acknowledge(ctx, o.admin, o.org, id, ""))
+	require.Value(o.Acknowledge(ctx, o.admin, o.org, id, ""))
 	o.wait(48 * time.Hour)
 	o.wantPosts()
 	o.send("fridge:a", 1)
 	o.wantPosts("cook resolved fridge:a", "night resolved fridge:a", "boss resolved fridge:a")
 
 	var got []string
-	for _, n := range must(o.Notifications(ctx, o.admin, o.org, id))[:6] {
+	for _, n := range require.Value(o.Notifications(ctx, o.admin, o.org, id))[:6] {
 		got = append(got, n.Contact+" "+n.News+" "+n.State)
 	}
 	want := []string{"cook raised delivered", "night escalated delivered", "boss escalated delivered", "boss escalated delivered",
@@ -130,7 +131,7 @@ func TestMute(t *testing.T) {
 	o.restart(3600)
 	o.pass(1)
 	o.wantPosts("cook opened fridge:a")
-	o.check(o.Unmute(t.Context(), o.admin, o.org, ofGroup.ID))
+	require.OK(t, o.Unmute(t.Context(), o.admin, o.org, ofGroup.ID))
 	o.wantPosts("cook opened fridge:b")
 	o.mute(o.admin, Mute{Rule: "R"}, time.Hour)
 	o.wait(30 * time.Minute)
@@ -156,13 +157,13 @@ func TestPagerDutyIsResolved(t *testing.T) {
 	options := alert.Options{Groups: []string{"hall"}, Hours: "00:00-01:00 UTC"}
 	o.contact("pager", alert.Contact{Format: "pagerduty", URL: o.url, Token: secret.New(chattest.PagerDutyKey), Options: options})
 	o.send("fridge:a", 9)
-	must(o.Alerts.TestContact(t.Context(), o.admin, o.org, "pager"))
+	require.Value(o.Alerts.TestContact(t.Context(), o.admin, o.org, "pager"))
 	o.deliver()
 	if n := len(o.pager.Incidents()); n != 2 {
 		t.Fatalf("%d incidents", n)
 	}
 	o.mute(o.admin, Mute{Source: "a"}, 24*time.Hour)
-	o.check(o.Devices.ChangeGroupDevices(t.Context(), o.admin, o.org, "hall", nil, names("fridge:a")))
+	require.OK(t, o.Devices.ChangeGroupDevices(t.Context(), o.admin, o.org, "hall", nil, names("fridge:a")))
 	o.wait(2 * time.Hour)
 	o.send("fridge:a", 1)
 	o.deliver()
@@ -176,19 +177,19 @@ func TestHours(t *testing.T) {
 	o.contact("day", alert.Contact{Gets: alert.GetsAll, Options: alert.Options{Hours: "Mon-Fri 17:00-20:00 Asia/Tokyo"}}) // from 08:00 UTC
 	o.contact("any", alert.Contact{SkipCleared: true})
 	o.edit(func(r *Rule) { r.Hours = "02:00-12:00 UTC" })
-	x := must(o.Explain(t.Context(), o.admin, o.org, "R", "fridge:a"))
+	x := require.Value(o.Explain(t.Context(), o.admin, o.org, "R", "fridge:a"))
 	if x.Contacts[0].At.Hour() != 2 || x.Contacts[1].At.Hour() != 8 {
 		t.Errorf("%+v", x)
 	}
 	o.sendEach([]string{"fridge:a", "fridge:b"}, 9)
 	ends := alert.Alert{Org: o.org, Rule: "bridge.down", Subject: "a"}
-	o.check(o.Alerts.Raise(t.Context(), ends))
-	o.check(o.Alerts.Raise(t.Context(), alert.Alert{Org: o.org, Rule: "bridge.down", Subject: "b"}))
+	require.OK(t, o.Alerts.Raise(t.Context(), ends))
+	require.OK(t, o.Alerts.Raise(t.Context(), alert.Alert{Org: o.org, Rule: "bridge.down", Subject: "b"}))
 	o.wantPosts()
 	o.wait(2 * time.Hour)
 	o.wantPosts("any opened fridge:a", "any opened fridge:b")
 	o.send("fridge:b", 1)
-	o.check(o.Alerts.Resolve(t.Context(), ends))
+	require.OK(t, o.Alerts.Resolve(t.Context(), ends))
 	o.wait(6 * time.Hour)
 	o.wantPosts("day opened fridge:a", "day opened 0")
 }
@@ -201,16 +202,16 @@ func TestAcknowledgeLink(t *testing.T) {
 	o.send("fridge:b", 9)
 	other := o.wantPosts("cook opened fridge:b")[0].Data.Alarm
 	proof := path.Base(n.AcknowledgeURL)
-	must(o.Linked(ctx, o.org, n.ID, proof))
+	require.Value(o.Linked(ctx, o.org, n.ID, proof))
 	o.wantCode(o.AcknowledgeLinked(ctx, o.org, other.ID, proof, ""), errs.NotFound)
 	o.wantCode(o.AcknowledgeLinked(ctx, "theirs", n.ID, proof, ""), errs.NotFound)
 	o.wantCode(o.AcknowledgeLinked(ctx, o.org, n.ID, "", ""), errs.NotFound)
 	o.want("fridge:a active", "fridge:b active")
-	o.check(o.AcknowledgeLinked(ctx, o.org, n.ID, proof, ""))
+	require.OK(t, o.AcknowledgeLinked(ctx, o.org, n.ID, proof, ""))
 	o.want("fridge:a acknowledged", "fridge:b active")
 
-	sent := must(o.Alerts.ContactDeliveries(ctx, o.admin, o.org, "cook", "", 1))[0]
-	if shown := must(o.Alerts.OneDelivery(ctx, o.admin, o.org, sent.Contact, sent.ID)); strings.Contains(shown.Body, "/ack/") {
+	sent := require.Value(o.Alerts.ContactDeliveries(ctx, o.admin, o.org, "cook", "", 1))[0]
+	if shown := require.Value(o.Alerts.OneDelivery(ctx, o.admin, o.org, sent.Contact, sent.ID)); strings.Contains(shown.Body, "/ack/") {
 		t.Errorf("readers see the link: %s", shown.Body)
 	}
 	for _, revoke := range []func(*alert.Contact){
@@ -218,7 +219,7 @@ func TestAcknowledgeLink(t *testing.T) {
 		func(c *alert.Contact) { c.Disabled, c.Where = false, `id = "a"` },
 		func(c *alert.Contact) { c.Where, c.URL = "", o.url+"/to/successor" },
 	} {
-		must(o.Alerts.UpdateContact(ctx, o.admin, o.org, "cook", revoke))
+		require.Value(o.Alerts.UpdateContact(ctx, o.admin, o.org, "cook", revoke))
 		o.wantCode(o.AcknowledgeLinked(ctx, o.org, other.ID, path.Base(other.AcknowledgeURL), ""), errs.NotFound)
 	}
 }
@@ -227,7 +228,7 @@ func TestRuleThatReachesNobody(t *testing.T) {
 	o, ctx := newOffice(t), t.Context()
 	want := func(warning string, told ...string) {
 		t.Helper()
-		x := must(o.Rules(ctx, o.admin, o.org))[0].Audience
+		x := require.Value(o.Rules(ctx, o.admin, o.org))[0].Audience
 		if !strings.Contains(x.Warning, warning) || warning == "" && x.Warning != "" || !slices.Equal(x.Told, told) {
 			t.Errorf("%+v", x)
 		}
@@ -240,10 +241,10 @@ func TestRuleThatReachesNobody(t *testing.T) {
 	o.edit(func(r *Rule) { r.Group, r.Notify = "yard", []string{"cook"} })
 	want("none of the rule's devices")
 	// A group's id may go to another customer.
-	o.check(o.Devices.DeleteGroup(ctx, o.admin, o.org, "hall"))
+	require.OK(t, o.Devices.DeleteGroup(ctx, o.admin, o.org, "hall"))
 	o.group("hall", "fridge:b")
 	want("group hall was deleted")
-	must(o.Alerts.UpdateContact(ctx, o.admin, o.org, "cook", func(c *alert.Contact) { c.SetGroups(c.Groups) }))
+	require.Value(o.Alerts.UpdateContact(ctx, o.admin, o.org, "cook", func(c *alert.Contact) { c.SetGroups(c.Groups) }))
 	want("", "cook (for its devices)")
 }
 
@@ -300,7 +301,7 @@ func TestRoutingAgainstAReference(t *testing.T) {
 			firing, told = false, map[string]bool{}
 		case action == 3:
 			_, _, err := o.AcknowledgeAll(t.Context(), o.admin, o.org, Acknowledgement{Rule: "R"})
-			o.check(err)
+			require.OK(t, err)
 			acknowledged = true
 		case action == 8:
 			o.mute(o.admin, Mute{Rule: "R"}, 30*time.Minute)

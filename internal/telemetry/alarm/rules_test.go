@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -40,7 +41,7 @@ func TestNewRuleDuringABatch(t *testing.T) {
 	w.send("warming", 5)
 	w.second++
 	batch := append(named("cooling", "celsius", untimed(w.second, 5)), named("warming", "celsius", untimed(w.second, 20))...)
-	w.check(w.Observe(t.Context(), w.org, batch))
+	require.OK(t, w.Observe(t.Context(), w.org, batch))
 	w.create(Rule{Above: new(8.0)})
 	w.store(batch)
 	w.want("warming active")
@@ -52,7 +53,7 @@ func TestEdit(t *testing.T) {
 	w.send("fridge:a", 9)
 	w.send("fridge:b", 20)
 	w.send("pump:c", 7)
-	must(w.Acknowledge(t.Context(), w.admin, w.org, w.alarms()[1].ID, ""))
+	require.Value(w.Acknowledge(t.Context(), w.admin, w.org, w.alarms()[1].ID, ""))
 	w.edit(func(r *Rule) { r.Above = new(10.0) })
 	w.want("fridge:a cleared", "fridge:b acknowledged")
 	w.edit(func(r *Rule) { r.Above, r.Type = new(6.0), "pump" })
@@ -68,10 +69,8 @@ func TestEdit(t *testing.T) {
 	}
 
 	var audited []string
-	if err := sealed.Unseal(t.Context(), w.DB); err != nil {
-		t.Fatal(err)
-	}
-	w.check(w.DB.View(store.ForAll(t.Context()), func(tx *store.Tx) (err error) {
+	require.OK(t, sealed.Unseal(t.Context(), w.DB))
+	require.OK(t, w.DB.View(store.ForAll(t.Context()), func(tx *store.Tx) (err error) {
 		audited, err = store.Column[string](t.Context(), tx, `SELECT record FROM audit_event WHERE record LIKE '%alarm.update%' ORDER BY seq`)
 		return err
 	}))
@@ -97,7 +96,7 @@ func TestBadRules(t *testing.T) {
 			t.Errorf("%v, want %s", err, want)
 		}
 	}
-	if r := must(w.Rules(t.Context(), w.admin, w.org))[0]; r.Condition() != "celsius above 8" || r.Scope() != "all" {
+	if r := require.Value(w.Rules(t.Context(), w.admin, w.org))[0]; r.Condition() != "celsius above 8" || r.Scope() != "all" {
 		t.Errorf("the rule became %+v", r)
 	}
 }
@@ -109,15 +108,15 @@ func TestRuleForAGroup(t *testing.T) {
 	w.send("fridge:a", 20)
 	w.send("fridge:b", 20)
 	w.want("fridge:a active")
-	w.check(w.Devices.ChangeGroupDevices(ctx, w.admin, w.org, "hall", names("fridge:b"), names("fridge:a", "pump:c")))
+	require.OK(t, w.Devices.ChangeGroupDevices(ctx, w.admin, w.org, "hall", names("fridge:b"), names("fridge:a", "pump:c")))
 	w.send("pump:c", 20) // before the board has noticed
 	w.pass(3)
 	w.want("fridge:a cleared", "fridge:b active")
-	w.check(w.Devices.DeleteGroup(ctx, w.admin, w.org, "hall"))
+	require.OK(t, w.Devices.DeleteGroup(ctx, w.admin, w.org, "hall"))
 	w.pass(3)
 	w.send("fridge:a", 21)
 	w.want("fridge:a cleared", "fridge:b cleared")
-	if got := must(w.Rules(ctx, w.admin, w.org))[0].Warning; !strings.Contains(got, `there is no group "hall"`) {
+	if got := require.Value(w.Rules(ctx, w.admin, w.org))[0].Warning; !strings.Contains(got, `there is no group "hall"`) {
 		t.Errorf("warning: %q", got)
 	}
 	w.edit(func(r *Rule) { r.Severity = alert.High })
@@ -145,7 +144,7 @@ func TestWhatOthersSeeOfRules(t *testing.T) {
 
 	limited := w.key([]string{"hall"}, rbac.AlertRead, rbac.AlertWrite, rbac.EventReceive, rbac.GroupRead)
 	var got []string
-	for _, r := range must(w.Rules(ctx, limited, w.org)) {
+	for _, r := range require.Value(w.Rules(ctx, limited, w.org)) {
 		got = append(got, r.Name+": "+r.Scope())
 	}
 	if want := []string{"all: all", "fridges: type fridge", "hall: group hall", "shared: group (withheld)"}; !slices.Equal(got, want) {
@@ -163,8 +162,8 @@ func TestWhatOthersSeeOfRules(t *testing.T) {
 
 	blind := w.key(nil, rbac.AlertRead, rbac.AlertWrite)
 	alarms, _, err := w.List(ctx, blind, w.org, Filter{}, iam.Page{Limit: 100})
-	w.check(err)
-	seen := fmt.Sprint(alarms, must(w.Rules(ctx, blind, w.org)), must(w.Alerts.Alerts(ctx, blind, w.org, "", "", 100)))
+	require.OK(t, err)
+	seen := fmt.Sprint(alarms, require.Value(w.Rules(ctx, blind, w.org)), require.Value(w.Alerts.Alerts(ctx, blind, w.org, "", "", 100)))
 	if len(alarms) != 8 || strings.Contains(strings.ToLower(seen), "ajar") {
 		t.Errorf("without event:receive: %s", seen)
 	}
@@ -181,10 +180,8 @@ func TestAuditLogHidesTheTextOfARule(t *testing.T) {
 	w.sendText("fridge", "lid ajar")
 	ctx := store.ForOrg(t.Context(), string(w.org))
 	var records []string
-	if err := sealed.Unseal(t.Context(), w.DB); err != nil {
-		t.Fatal(err)
-	}
-	w.check(w.DB.View(ctx, func(tx *store.Tx) (err error) {
+	require.OK(t, sealed.Unseal(t.Context(), w.DB))
+	require.OK(t, w.DB.View(ctx, func(tx *store.Tx) (err error) {
 		records, err = store.Column[string](ctx, tx, `SELECT record FROM audit_event WHERE org = $1`, w.org)
 		return err
 	}))
@@ -222,15 +219,15 @@ func TestOneAcknowledgement(t *testing.T) {
 	w.create(Rule{Above: new(8.0)})
 	w.send("fridge", 20)
 	first := func() alert.Alert {
-		return slices.MinFunc(must(w.Alerts.Alerts(ctx, w.admin, w.org, "", "", 10)), byAge)
+		return slices.MinFunc(require.Value(w.Alerts.Alerts(ctx, w.admin, w.org, "", "", 10)), byAge)
 	}
-	set := func(state string) { must(w.Alerts.SetState(ctx, w.admin, w.org, first().ID, state)) }
+	set := func(state string) { require.Value(w.Alerts.SetState(ctx, w.admin, w.org, first().ID, state)) }
 
 	set(alert.Acknowledged)
 	w.want("fridge acknowledged")
 	set(alert.Open)
 	w.want("fridge active")
-	must(w.Acknowledge(ctx, w.admin, w.org, w.alarms()[0].ID, ""))
+	require.Value(w.Acknowledge(ctx, w.admin, w.org, w.alarms()[0].ID, ""))
 	if a := first(); a.State != alert.Acknowledged || a.ChangedBy != w.alarms()[0].AcknowledgedBy {
 		t.Errorf("%+v", a)
 	}
@@ -244,7 +241,7 @@ func TestOneAcknowledgement(t *testing.T) {
 	w.send("fridge", 20)
 	set(alert.Acknowledged)
 	w.want("fridge cleared", "fridge active")
-	if all := must(w.Alerts.Alerts(ctx, w.admin, w.org, alert.Open, "", 10)); len(all) != 1 || all[0].Alarm != w.alarms()[1].ID {
+	if all := require.Value(w.Alerts.Alerts(ctx, w.admin, w.org, alert.Open, "", 10)); len(all) != 1 || all[0].Alarm != w.alarms()[1].ID {
 		t.Errorf("%+v", all)
 	}
 }
@@ -266,7 +263,7 @@ func TestPages(t *testing.T) {
 		var paged []Alarm
 		for p := (iam.Page{Limit: limit}); len(paged) < 10; {
 			some, next, err := w.List(ctx, w.admin, w.org, Filter{Cleared: true}, p)
-			w.check(err)
+			require.OK(t, err)
 			paged, p.After = append(paged, some...), next
 			if next == "" {
 				break

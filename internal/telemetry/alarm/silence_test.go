@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
@@ -21,7 +22,7 @@ func TestSilenceOfImportedDevices(t *testing.T) {
 
 	// An import after the rule counts from then.
 	old := []reading.Value{{Channel: "celsius", Number: 1, Time: time.Now().Add(-time.Hour).UnixMilli()}}
-	w.check(w.History.Import(t.Context(), w.admin, w.org, "fridge:b", old))
+	require.OK(t, w.History.Import(t.Context(), w.admin, w.org, "fridge:b", old))
 	w.pass(19)
 	w.want("fridge:a active")
 	w.pass(2)

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
@@ -17,7 +18,7 @@ func BenchmarkStorm(b *testing.B) {
 	ctx := iam.ForOrg(b.Context(), w.org)
 	cpu := func() int64 {
 		var usage syscall.Rusage
-		w.check(syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
+		require.OK(w.t, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
 		return usage.Utime.Nano() + usage.Stime.Nano()
 	}
 	step := func(name string, fn func()) {
@@ -27,7 +28,7 @@ func BenchmarkStorm(b *testing.B) {
 	}
 	publish := func() {
 		for range b.N/w.batch + 1 {
-			w.check(w.publishRound(ctx))
+			require.OK(w.t, w.publishRound(ctx))
 		}
 	}
 	heap := func() float64 {
@@ -45,18 +46,18 @@ func BenchmarkStorm(b *testing.B) {
 	step("pages", func() {
 		for _, f := range []Filter{{Cleared: true}, {Sources: []string{"meter/0000001", "a"}}} {
 			_, _, err := w.List(ctx, w.admin, w.org, f, iam.Page{Limit: 50})
-			w.check(err)
+			require.OK(w.t, err)
 		}
 	})
 	step("restart", func() {
 		w.restart(1)
 		w.sendAll(1, 9)
 	})
-	step("standing", func() { must(w.Standing(ctx, w.org)) })
+	step("standing", func() { require.Value(w.Standing(ctx, w.org)) })
 	step("reload", func() { w.pass(1) })
 	step("acknowledge", func() {
 		_, _, err := w.AcknowledgeAll(ctx, w.admin, w.org, Acknowledgement{Rule: "R"})
-		w.check(err)
+		require.OK(w.t, err)
 	})
 	publish()
 	step("clear", func() { w.sendAll(b.N, 1) })

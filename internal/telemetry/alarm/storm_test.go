@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -32,7 +33,7 @@ func (w *world) sendAll(n int, value float64) {
 
 func (w *world) wantRows(want int, from string) {
 	w.t.Helper()
-	got := must(store.Column[int](iam.ForOrg(w.t.Context(), w.org), w.DB, `SELECT COUNT(*) FROM `+from))[0]
+	got := require.Value(store.Column[int](iam.ForOrg(w.t.Context(), w.org), w.DB, `SELECT COUNT(*) FROM `+from))[0]
 	if got != want {
 		w.t.Fatalf("%s has %d rows, want %d", from, got, want)
 	}
@@ -42,14 +43,14 @@ func (w *world) wantAlarms(standing, all int) {
 	w.t.Helper()
 	w.wantRows(standing, `alarm WHERE cleared_at = 0`)
 	w.wantRows(all, `alarm`)
-	if got := must(w.Standing(w.t.Context(), w.org)).Len(); got != standing {
+	if got := require.Value(w.Standing(w.t.Context(), w.org)).Len(); got != standing {
 		w.t.Fatalf("Standing has %d alarms, want %d", got, standing)
 	}
 }
 
 func (w *world) wantStorm(state string, notifications int64, text string) {
 	w.t.Helper()
-	all := must(w.Alerts.Alerts(w.t.Context(), w.admin, w.org, "", "", 100))
+	all := require.Value(w.Alerts.Alerts(w.t.Context(), w.admin, w.org, "", "", 100))
 	if len(all) != 1 || all[0].State != state || all[0].Count != notifications || !strings.Contains(all[0].Summary, text) {
 		w.t.Fatalf("alerts are %+v, want one that is %s, was sent %d times and says %q", all, state, notifications, text)
 	}
@@ -80,11 +81,11 @@ func TestStorm(t *testing.T) {
 	w.pass(1)
 	w.wantStorm(alert.Resolved, 2, "has ended")
 	w.wantAlarms(0, 61)
-	w.check(w.publishRound(t.Context()))
+	require.OK(t, w.publishRound(t.Context()))
 	w.wantRows(61, `alarm WHERE published = 'active'`)
-	w.check(w.publishRound(t.Context()))
+	require.OK(t, w.publishRound(t.Context()))
 	w.second += 61
-	w.check(w.prune(iam.ForOrg(t.Context(), w.org), w.org, -11))
+	require.OK(t, w.prune(iam.ForOrg(t.Context(), w.org), w.org, -11))
 	w.wantAlarms(0, 50)
 }
 
@@ -121,7 +122,7 @@ func TestRulesInBatches(t *testing.T) {
 	w.pass(5)
 	w.wantAlarms(40, 80)
 
-	w.check(w.Delete(t.Context(), w.admin, w.org, "R"))
+	require.OK(t, w.Delete(t.Context(), w.admin, w.org, "R"))
 	w.wantAlarms(33, 80)
 	w.restart(1)
 	w.pass(1)
@@ -159,7 +160,7 @@ func TestAcknowledgeAllWithinReach(t *testing.T) {
 		t.Fatalf("a condition without device:read: %v", err)
 	}
 	_, _, err = w.AcknowledgeAll(t.Context(), key, w.org, Acknowledgement{Rule: "R", Devices: selector.Selector{Type: "fridge"}})
-	w.check(err)
+	require.OK(t, err)
 	w.want("fridge:a acknowledged", "fridge:b active", "pump:c active")
 	w.wantRows(1, `alert WHERE state = 'acknowledged'`)
 
@@ -175,13 +176,15 @@ func TestFormat14(t *testing.T) {
 	w := newWorld(t, records.ProfilePlain)
 	ctx := iam.ForOrg(t.Context(), w.org)
 	exec := func(query string, args ...any) {
-		w.check(w.DB.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, query, args...) }))
+		require.OK(t, w.DB.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, query, args...) }))
 	}
 	r := w.create(Rule{Above: new(8.0), For: 10 * time.Second})
 	w.pass(8)
 	w.sendAll(60, 9)
 	exec(`UPDATE alarm_checkpoint SET until_ms = $1`, w.millis())
-	exec(`UPDATE alarm_checkpoint SET pending = $1`, string(must(json.Marshal([]pendingRecord{{"R", r.version().UnixMicro(), "meter/0000000", epoch}}))))
+	exec(`UPDATE alarm_checkpoint SET pending = $1`, string(require.Value(json.Marshal([]pendingRecord{
+		{"R", r.version().UnixMicro(), "meter/0000000", epoch},
+	}))))
 	w.restart(0)
 	w.pass(4)
 	w.wantAlarms(1, 1)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 )
@@ -104,12 +105,12 @@ func TestSilenceOfWhatIsNoLongerRecorded(t *testing.T) {
 	w.create(Rule{Name: "named", Source: "pump", Silent: 20 * time.Second})
 	w.send("old", 1)
 	w.send("other/a", 1)
-	w.check(w.History.Delete(t.Context(), w.admin, w.org, "pump", "celsius"))
+	require.OK(t, w.History.Delete(t.Context(), w.admin, w.org, "pump", "celsius"))
 	w.pass(21)
 	if len(w.alarms()) != 2 {
 		t.Fatalf("%+v", w.alarms())
 	}
-	w.check(w.History.Delete(t.Context(), w.admin, w.org, "old", ""))
+	require.OK(t, w.History.Delete(t.Context(), w.admin, w.org, "old", ""))
 	w.configure(history.Change{Topics: []string{"pump", "old"}})
 	w.pass(30)
 	w.restart(1)
@@ -134,10 +135,10 @@ func TestSilenceOfADeletedDevice(t *testing.T) {
 	w.create(Rule{Silent: 20 * time.Second})
 	w.send("fridge:a", 1)
 	w.send("fridge:b", 1)
-	w.check(w.Devices.DeleteDevice(t.Context(), w.admin, w.org, "fridge", "a"))
+	require.OK(t, w.Devices.DeleteDevice(t.Context(), w.admin, w.org, "fridge", "a"))
 	w.pass(21)
 	w.want("fridge:b active")
-	w.check(w.Devices.DeleteDevice(t.Context(), w.admin, w.org, "fridge", "b"))
+	require.OK(t, w.Devices.DeleteDevice(t.Context(), w.admin, w.org, "fridge", "b"))
 	w.pass(60)
 	w.restart(1)
 	w.pass(30)
@@ -212,10 +213,10 @@ func TestReadingsSeenAgain(t *testing.T) {
 		w.recorder.Through = w.millis()
 		switch rnd.IntN(3) {
 		case 0:
-			w.check(w.Observe(t.Context(), w.org, readings))
+			require.OK(t, w.Observe(t.Context(), w.org, readings))
 			w.Stored(w.org, errors.New("the disk is full"))
 		case 1:
-			w.check(w.Observe(t.Context(), w.org, readings))
+			require.OK(t, w.Observe(t.Context(), w.org, readings))
 			since := w.recorder.Since
 			w.start(w.Config)
 			w.recorder.Since = since // without a gap, which would shorten delays

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 )
 
@@ -104,7 +105,7 @@ func (n *night) step() {
 	case choice == 14:
 		if a, found := n.standing(source); found {
 			n.note("acknowledge %s", source)
-			must(n.Acknowledge(n.t.Context(), n.admin, n.org, a.ID, ""))
+			require.Value(n.Acknowledge(n.t.Context(), n.admin, n.org, a.ID, ""))
 		}
 	case choice == 15:
 		r.destinations = append(r.destinations, fmt.Sprintf(r.pattern, len(r.destinations)))

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -42,9 +43,9 @@ func newWorld(t testing.TB, profile string) *world {
 	db, log, ring := base.DB, base.Log, base.Ring
 	r := base.Registry
 	w.Registry = r
-	must(r.Orgs.CreateOrg(ctx, w.admin, records.Org{ID: w.org, Profile: profile}))
+	require.Value(r.Orgs.CreateOrg(ctx, w.admin, records.Org{ID: w.org, Profile: profile}))
 	sealer := func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }
-	readings := must(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: sealer}))
+	readings := require.Value(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: sealer}))
 	t.Cleanup(func() { readings.Close() })
 	alerts := alert.New(alert.Config{DB: db, Ring: ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Log: log})
 	e := remotetest.Open(t)
@@ -54,11 +55,11 @@ func newWorld(t testing.TB, profile string) *world {
 	w.configure(history.Change{Enabled: new(true)})
 	if profile == records.ProfileIoT2 {
 		for _, typ := range []string{"fridge", "pump"} {
-			must(r.Devices.CreateDeviceType(ctx, w.admin, records.DeviceType{Org: w.org, ID: typ}))
+			require.Value(r.Devices.CreateDeviceType(ctx, w.admin, records.DeviceType{Org: w.org, ID: typ}))
 		}
 		for _, d := range names("fridge:a", "fridge:b", "pump:c") {
 			_, _, err := r.Devices.CreateDevice(ctx, w.admin, records.Device{Org: w.org, Type: d.Type, ID: d.ID})
-			w.check(err)
+			require.OK(t, err)
 		}
 	}
 	return w
@@ -70,13 +71,6 @@ func names(sources ...string) (all []records.DeviceName) {
 		all = append(all, records.DeviceName{Type: typ, ID: id})
 	}
 	return all
-}
-
-func (w *world) check(err error) {
-	w.t.Helper()
-	if err != nil {
-		w.t.Fatal(err)
-	}
 }
 
 func (w *world) millis() int64 { return epoch + int64(w.second*1000) }
@@ -96,11 +90,11 @@ func (w *world) start(c Config) {
 func (w *world) restart(after float64) {
 	w.second += after
 	w.start(w.Config)
-	w.check(w.withBoard(w.t.Context(), w.org, w.tick))
+	require.OK(w.t, w.withBoard(w.t.Context(), w.org, w.tick))
 }
 
 func (w *world) configure(c history.Change) {
-	w.off = !must(w.History.Configure(w.t.Context(), w.admin, w.org, c)).Enabled
+	w.off = !require.Value(w.History.Configure(w.t.Context(), w.admin, w.org, c)).Enabled
 	w.recorder = history.Progress{Since: w.millis()}
 }
 
@@ -112,12 +106,12 @@ func (w *world) pass(seconds int) {
 		if !w.stalled {
 			w.recorder.Through = w.millis()
 		}
-		w.check(w.withBoard(w.t.Context(), w.org, w.tick))
+		require.OK(w.t, w.withBoard(w.t.Context(), w.org, w.tick))
 		for w.board(w.org).behind {
-			w.check(w.withBoard(w.t.Context(), w.org, w.tick))
+			require.OK(w.t, w.withBoard(w.t.Context(), w.org, w.tick))
 		}
-		w.check(w.maintain(w.t.Context(), w.board(w.org)))
-		w.check(w.dispatch(w.t.Context(), w.board(w.org)))
+		require.OK(w.t, w.maintain(w.t.Context(), w.board(w.org)))
+		require.OK(w.t, w.dispatch(w.t.Context(), w.board(w.org)))
 	}
 }
 
@@ -130,14 +124,14 @@ func named(source, channel string, events ...event) []tsdb.Reading {
 }
 
 func (w *world) store(readings []tsdb.Reading) {
-	must(w.History.Store.Append(w.t.Context(), w.org, readings, nil))
+	require.Value(w.History.Store.Append(w.t.Context(), w.org, readings, nil))
 	w.Stored(w.org, nil)
 }
 
 // record does what the recorder does with a batch.
 func (w *world) record(readings []tsdb.Reading) {
 	w.t.Helper()
-	w.check(w.Observe(w.t.Context(), w.org, readings))
+	require.OK(w.t, w.Observe(w.t.Context(), w.org, readings))
 	w.store(readings)
 }
 
@@ -172,7 +166,7 @@ func (w *world) create(r Rule) Rule {
 		r.Channel = "celsius"
 	}
 	r, err := w.Create(w.t.Context(), w.admin, w.org, r)
-	w.check(err)
+	require.OK(w.t, err)
 	return r
 }
 
@@ -180,12 +174,12 @@ func (w *world) edit(change func(*Rule)) {
 	w.t.Helper()
 	w.second += 0.125
 	_, err := w.Update(w.t.Context(), w.admin, w.org, "R", change)
-	w.check(err)
+	require.OK(w.t, err)
 }
 
 // alarms returns all alarms, oldest first.
 func (w *world) alarms() []Alarm {
-	return must(w.selectAlarms(store.ForOrg(w.t.Context(), string(w.org)), `org = $1 ORDER BY raised_at`, w.org))
+	return require.Value(w.selectAlarms(store.ForOrg(w.t.Context(), string(w.org)), `org = $1 ORDER BY raised_at`, w.org))
 }
 
 // want checks the source and state of all alarms, oldest first.
@@ -201,14 +195,14 @@ func (w *world) want(states ...string) {
 }
 
 func (w *world) group(id string, sources ...string) {
-	must(w.Devices.CreateGroup(w.t.Context(), w.admin, records.Group{Org: w.org, ID: id}))
-	w.check(w.Devices.ChangeGroupDevices(w.t.Context(), w.admin, w.org, id, names(sources...), nil))
+	require.Value(w.Devices.CreateGroup(w.t.Context(), w.admin, records.Group{Org: w.org, ID: id}))
+	require.OK(w.t, w.Devices.ChangeGroupDevices(w.t.Context(), w.admin, w.org, id, names(sources...), nil))
 }
 
 // key returns an API key with the given permissions, limited to groups if there are any.
 func (w *world) key(groups []string, ps ...rbac.Permission) iam.Actor {
 	app := records.Application{Org: w.org, Role: rbac.Owner, Permissions: rbac.Of(ps...).Names(), Limited: groups != nil, Groups: groups}
 	app, _, err := w.Registry.Applications.CreateApplication(w.t.Context(), w.admin, app)
-	w.check(err)
+	require.OK(w.t, err)
 	return iam.Actor{Principal: app.Principal()}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -20,22 +21,22 @@ func TestViewersSeeOnlyTheirDevices(t *testing.T) {
 	w, ctx := newWorld(t), t.Context()
 	id := w.share(everybody, w.busyFleet()...)
 	viewer := w.key("viewer", "acme")
-	w.equal(w.summary(must(w.Open(ctx, w.owner, w.org, id, ""))), wholeFleet)
-	w.equal(w.summary(must(w.Open(ctx, viewer, w.org, id, ""))), acmeFleet)
+	w.equal(w.summary(require.Value(w.Open(ctx, w.owner, w.org, id, ""))), wholeFleet)
+	w.equal(w.summary(require.Value(w.Open(ctx, viewer, w.org, id, ""))), acmeFleet)
 
-	file := string(must(must(w.Get(ctx, viewer, w.org, id)).Definition.Export()))
+	file := string(require.Value(require.Value(w.Get(ctx, viewer, w.org, id)).Definition.Export()))
 	for _, word := range []string{"Rival", "rival", "cold-3"} {
 		if strings.Contains(file, word) {
 			t.Errorf("the viewer's copy has %q: %s", word, file)
 		}
 	}
 	own := Definition{Name: "Mine", Panels: []Panel{panelOf(KindValue, PanelSource{Device: "fridge:cold-3", Channel: "celsius"})}}
-	w.equal(w.summary(must(w.Preview(ctx, viewer, w.org, own, ""))), "")
+	w.equal(w.summary(require.Value(w.Preview(ctx, viewer, w.org, own, ""))), "")
 	_, err := w.OpenType(ctx, viewer, w.org, "fridge", "cold-3")
 	w.refused(err, errs.NotFound, "cold-3")
 
-	w.check(w.Devices.ChangeGroupDevices(ctx, w.owner, w.org, "acme", nil, []records.DeviceName{{Type: "fridge", ID: "cold-10"}}))
-	w.equal(w.summary(must(w.Open(ctx, viewer, w.org, id, ""))), "cold-2=2 °C | Sum of 1=2 °C | cold-2 | ")
+	require.OK(t, w.Devices.ChangeGroupDevices(ctx, w.owner, w.org, "acme", nil, []records.DeviceName{{Type: "fridge", ID: "cold-10"}}))
+	w.equal(w.summary(require.Value(w.Open(ctx, viewer, w.org, id, ""))), "cold-2=2 °C | Sum of 1=2 °C | cold-2 | ")
 }
 
 func TestAudiences(t *testing.T) {
@@ -44,9 +45,9 @@ func TestAudiences(t *testing.T) {
 	ofAcme := w.share(Sharing{Audience: Groups, Groups: []string{"acme", "rival"}})
 	ofRival := w.share(Sharing{Audience: Groups, Groups: []string{"rival"}})
 	viewer, manager := w.key("viewer", "acme"), w.key(rbac.Manager)
-	w.equal(len(must(w.List(ctx, w.owner, w.org))), "3")
-	w.equal(len(must(w.List(ctx, manager, w.org))), "2")
-	seen := must(w.List(ctx, viewer, w.org))
+	w.equal(len(require.Value(w.List(ctx, w.owner, w.org))), "3")
+	w.equal(len(require.Value(w.List(ctx, manager, w.org))), "2")
+	seen := require.Value(w.List(ctx, viewer, w.org))
 	w.equal([]any{len(seen), seen[0].ID == ofAcme, seen[0].Sharing.Groups, seen[0].Editable}, "[1 true [acme] false]")
 
 	_, err := w.Get(ctx, manager, w.org, private)
@@ -59,16 +60,16 @@ func TestAudiences(t *testing.T) {
 	_, err = w.List(ctx, w.key(rbac.Reader), w.org)
 	w.refused(err, errs.Denied, "event:receive")
 
-	other := must(w.registry.Orgs.CreateOrg(ctx, w.owner, records.Org{Name: "Other"}))
+	other := require.Value(w.registry.Orgs.CreateOrg(ctx, w.owner, records.Org{Name: "Other"}))
 	_, err = w.Get(ctx, w.owner, other.ID, ofAcme)
 	w.refused(err, errs.NotFound, "not found")
 	_, err = w.List(ctx, manager, other.ID)
 	w.refused(err, errs.NotFound, "")
 
 	// A later group of the same name inherits nothing.
-	w.check(w.Devices.DeleteGroup(ctx, w.owner, w.org, "rival"))
+	require.OK(t, w.Devices.DeleteGroup(ctx, w.owner, w.org, "rival"))
 	w.group("rival", "cold-3")
-	w.equal(len(must(w.List(ctx, w.key("viewer", "rival"), w.org))), "0")
+	w.equal(len(require.Value(w.List(ctx, w.key("viewer", "rival"), w.org))), "0")
 }
 
 func TestLimitedEditors(t *testing.T) {
@@ -82,20 +83,20 @@ func TestLimitedEditors(t *testing.T) {
 	w.refused(err, errs.Denied, "not in your groups")
 
 	id := w.share(ofAcme)
-	must(w.Update(ctx, editor, w.org, id, 0, rename))
+	require.Value(w.Update(ctx, editor, w.org, id, 0, rename))
 	w.link(id, LinkTerms{Group: "acme"})
-	must(w.Update(ctx, editor, w.org, id, 0, rename))
+	require.Value(w.Update(ctx, editor, w.org, id, 0, rename))
 	// Through the owner's link, a new panel would show the editor all devices.
 	w.link(id, LinkTerms{})
 	_, err = w.Update(ctx, editor, w.org, id, 0, rename)
 	w.refused(err, errs.Denied, "link that can show more")
-	w.equal(len(must(w.Links(ctx, editor, w.org, id))), "0")
+	w.equal(len(require.Value(w.Links(ctx, editor, w.org, id))), "0")
 }
 
 func TestChangesDoNotOverwriteEachOther(t *testing.T) {
 	w, ctx := newWorld(t), t.Context()
 	id := w.share(everybody)
-	must(w.Update(ctx, w.owner, w.org, id, 1, rename))
+	require.Value(w.Update(ctx, w.owner, w.org, id, 1, rename))
 	_, err := w.Update(ctx, w.owner, w.org, id, 1, rename)
 	w.refused(err, errs.Conflict, "meanwhile")
 	_, err = w.Update(ctx, w.owner, w.org, id, 0, func(*Dashboard) error {
@@ -118,7 +119,7 @@ func TestNumberOfDashboards(t *testing.T) {
 func (w *world) link(id string, terms LinkTerms) secret.String {
 	w.t.Helper()
 	_, token, err := w.CreateLink(w.t.Context(), w.owner, w.org, id, terms)
-	w.check(err)
+	require.OK(w.t, err)
 	return token
 }
 
@@ -132,23 +133,23 @@ func TestLinks(t *testing.T) {
 	w, ctx := newWorld(t), t.Context()
 	id := w.share(everybody, w.busyFleet()...)
 	whole, ofAcme := w.link(id, LinkTerms{Life: time.Hour}), w.link(id, LinkTerms{Group: "acme"})
-	w.equal(w.summary(must(w.OpenLink(ctx, w.org, whole, "", ""))), wholeFleet)
-	w.equal(w.summary(must(w.OpenLink(ctx, w.org, ofAcme, "", ""))), acmeFleet)
+	w.equal(w.summary(require.Value(w.OpenLink(ctx, w.org, whole, "", ""))), wholeFleet)
+	w.equal(w.summary(require.Value(w.OpenLink(ctx, w.org, ofAcme, "", ""))), acmeFleet)
 
 	w.dead(secret.New("guess"))
-	other := must(w.registry.Orgs.CreateOrg(ctx, w.owner, records.Org{Name: "Other"}))
+	other := require.Value(w.registry.Orgs.CreateOrg(ctx, w.owner, records.Org{Name: "Other"}))
 	_, err := w.OpenLink(ctx, other.ID, whole, "", "")
 	w.refused(err, errs.NotFound, "expired or was revoked")
 
 	w.ahead = time.Hour
 	w.dead(whole)
-	links := must(w.Links(ctx, w.owner, w.org, id))
+	links := require.Value(w.Links(ctx, w.owner, w.org, id))
 	w.equal(len(links), "1")
-	w.check(w.RevokeLink(ctx, w.owner, w.org, id, links[0].ID))
+	require.OK(t, w.RevokeLink(ctx, w.owner, w.org, id, links[0].ID))
 	w.dead(ofAcme)
 
 	last := w.link(id, LinkTerms{})
-	w.check(w.Delete(ctx, w.owner, w.org, id))
+	require.OK(t, w.Delete(ctx, w.owner, w.org, id))
 	w.dead(last)
 }
 
@@ -156,22 +157,22 @@ func TestAlarmsOfAGroupsLink(t *testing.T) {
 	w := newWorld(t)
 	w.busyFleet()
 	token := w.link(w.share(everybody, panelOf(KindAlarms), panelOf(KindTable)), LinkTerms{Group: "acme"})
-	w.equal(w.summary(must(w.OpenLink(t.Context(), w.org, token, "", ""))), "!fridge:cold-10 | cold-2 cold-10")
+	w.equal(w.summary(require.Value(w.OpenLink(t.Context(), w.org, token, "", ""))), "!fridge:cold-10 | cold-2 cold-10")
 }
 
 func TestLinksFollowTheirMaker(t *testing.T) {
 	w, ctx := newWorld(t), t.Context()
 	id, maker := w.share(everybody, w.busyFleet()...), w.key(rbac.Manager, "acme")
 	_, token, err := w.CreateLink(ctx, maker, w.org, id, LinkTerms{})
-	w.check(err)
-	w.equal(w.summary(must(w.OpenLink(ctx, w.org, token, "", ""))), acmeFleet)
+	require.OK(t, err)
+	w.equal(w.summary(require.Value(w.OpenLink(ctx, w.org, token, "", ""))), acmeFleet)
 	_, _, err = w.CreateLink(ctx, maker, w.org, id, LinkTerms{Group: "rival"})
 	w.refused(err, errs.NotFound, "rival")
-	w.check(w.registry.Applications.DeleteApplication(ctx, w.owner, w.org, maker.Principal.ID))
+	require.OK(t, w.registry.Applications.DeleteApplication(ctx, w.owner, w.org, maker.Principal.ID))
 	w.dead(token)
 
 	token = w.link(id, LinkTerms{Group: "rival"})
-	w.check(w.Devices.DeleteGroup(ctx, w.owner, w.org, "rival"))
+	require.OK(t, w.Devices.DeleteGroup(ctx, w.owner, w.org, "rival"))
 	w.dead(token)
 	w.group("rival", "cold-2")
 	w.dead(token)
@@ -181,17 +182,17 @@ func TestLinkToOneDevice(t *testing.T) {
 	w, ctx := newWorld(t), t.Context()
 	w.busyFleet()
 	definition := Definition{Name: "Fridge", Type: "fridge", Panels: []Panel{panelOf(KindValue, PanelSource{Channel: "celsius"})}}
-	id := must(w.Create(ctx, w.owner, w.org, definition, everybody)).ID
+	id := require.Value(w.Create(ctx, w.owner, w.org, definition, everybody)).ID
 	fixed, ofAcme := w.link(id, LinkTerms{Device: "cold-2"}), w.link(id, LinkTerms{Group: "acme"})
-	v := must(w.OpenLink(ctx, w.org, fixed, "", "cold-3"))
-	w.equal([]any{w.summary(v), len(must(v.Choices(ctx)))}, "[cold-2=2 °C 0]")
-	v = must(w.OpenLink(ctx, w.org, ofAcme, "", "cold-10"))
-	w.equal([]any{w.summary(v), len(must(v.Choices(ctx)))}, "[cold-10=10 °C 2]")
+	v := require.Value(w.OpenLink(ctx, w.org, fixed, "", "cold-3"))
+	w.equal([]any{w.summary(v), len(require.Value(v.Choices(ctx)))}, "[cold-2=2 °C 0]")
+	v = require.Value(w.OpenLink(ctx, w.org, ofAcme, "", "cold-10"))
+	w.equal([]any{w.summary(v), len(require.Value(v.Choices(ctx)))}, "[cold-10=10 °C 2]")
 	_, err := w.OpenLink(ctx, w.org, ofAcme, "", "cold-3")
 	w.refused(err, errs.NotFound, "cold-3")
 
 	// Without its type, the same panel would mean every device.
-	must(w.Update(ctx, w.owner, w.org, id, 0, func(d *Dashboard) error {
+	require.Value(w.Update(ctx, w.owner, w.org, id, 0, func(d *Dashboard) error {
 		d.Definition.Type = ""
 		return nil
 	}))
@@ -225,7 +226,7 @@ func TestRefusedLinks(t *testing.T) {
 	now := time.Now()
 	w.Now = func() time.Time { return now }
 	for range linkBurst {
-		must(w.OpenLink(ctx, w.org, token, "", ""))
+		require.Value(w.OpenLink(ctx, w.org, token, "", ""))
 	}
 	_, err = w.OpenLink(ctx, w.org, token, "", "")
 	w.refused(err, errs.Exhausted, "too many")

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/csvsheet"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/zones"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
@@ -20,7 +21,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-var berlin = must(zones.Load("Europe/Berlin"))
+var berlin = require.Value(zones.Load("Europe/Berlin"))
 
 // dayOf returns a midnight in Berlin. Month 1 is January 2025.
 func dayOf(month, day int) time.Time {
@@ -49,7 +50,7 @@ func barsOf(typ, step string) Panel {
 
 // columnsOf returns the cells of a file by their titles.
 func columnsOf(file []byte) map[string][]string {
-	rows := must(csv.NewReader(bytes.NewReader(bytes.TrimPrefix(file, []byte("\ufeff")))).ReadAll())
+	rows := require.Value(csv.NewReader(bytes.NewReader(bytes.TrimPrefix(file, []byte("\ufeff")))).ReadAll())
 	columns := map[string][]string{}
 	for _, row := range rows[1:] {
 		for i, cell := range row {
@@ -62,15 +63,15 @@ func columnsOf(file []byte) map[string][]string {
 func (w *world) download(period Period, p Panel) map[string][]string {
 	var file bytes.Buffer
 	out := csvsheet.NewWriter(&file, csvsheet.Format{})
-	w.check(w.preview(p).WriteSheet(w.t.Context(), p, period, out))
-	w.check(out.Flush())
+	require.OK(w.t, w.preview(p).WriteSheet(w.t.Context(), p, period, out))
+	require.OK(w.t, out.Flush())
 	return columnsOf(file.Bytes())
 }
 
 func sumOf(cells []string) (sum float64) {
 	for _, cell := range cells {
 		if cell != "" {
-			sum += must(strconv.ParseFloat(cell, 64))
+			sum += require.Value(strconv.ParseFloat(cell, 64))
 		}
 	}
 	return sum
@@ -96,7 +97,7 @@ func TestATotalCoversExactlyItsPeriod(t *testing.T) {
 		for _, s := range hourly(dayOf(7, 1), dayOf(13, 1), 500) {
 			readings = append(readings, tsdb.Reading{Name: tsdb.Name{Source: fmt.Sprint("fridge:m", i), Channel: "power"}, Time: s.at, Value: s.value})
 		}
-		must(w.History.Store.Append(t.Context(), w.org, readings, nil))
+		require.Value(w.History.Store.Append(t.Context(), w.org, readings, nil))
 	}
 	periods := []Period{{From: dayOf(9, 16), To: dayOf(12, 16)}}
 	for range 4 {
@@ -104,7 +105,7 @@ func TestATotalCoversExactlyItsPeriod(t *testing.T) {
 		periods = append(periods, Period{From: from, To: from.Add(time.Duration(1+random.IntN(2000)) * time.Hour)})
 	}
 	for _, name := range []string{"6h", "24h", "7d", "30d", "1y"} {
-		periods = append(periods, must(RangeNamed(name)).At(now))
+		periods = append(periods, require.Value(RangeNamed(name)).At(now))
 	}
 	for _, period := range periods {
 		for _, step := range []string{"", Hour, Day, Week, Month} {
@@ -186,7 +187,7 @@ func TestADownloadHasTheReadingsForABill(t *testing.T) {
 	w.meter("flat", "Wh")
 	w.reports("flat", monthly(1, 9000e3, 9310e3, 9590e3, 112e3, 412e3))
 	x := MeterExchange{Source: "flat:1", Channel: "power", Time: dayOf(3, 20), OldReading: 9780e3, NewReading: 12e3}
-	w.equal(must(w.CreateExchange(t.Context(), w.owner, w.org, x)).Unit, "Wh")
+	w.equal(require.Value(w.CreateExchange(t.Context(), w.owner, w.org, x)).Unit, "Wh")
 	p := barsOf("flat", Month)
 	p.Unit, p.Sources[0].Combine = "kWh", Sum
 	readings := func(from, to time.Time) string {
@@ -208,7 +209,7 @@ func TestADownloadHasTheReadingsForABill(t *testing.T) {
 // unit states the unit and the scale of a type's counter.
 func (w *world) unit(typ, unit string, scale float64) {
 	displays := map[string]history.Display{"power": {Unit: unit, Meaning: &reading.Meaning{Scale: scale}}}
-	w.check(w.History.SetTypeDisplays(w.t.Context(), w.owner, w.org, typ, displays))
+	require.OK(w.t, w.History.SetTypeDisplays(w.t.Context(), w.owner, w.org, typ, displays))
 }
 
 func TestAConversionTakesTheExchangesAlong(t *testing.T) {
@@ -218,12 +219,12 @@ func TestAConversionTakesTheExchangesAlong(t *testing.T) {
 		w.meter(typ, "Wh")
 		w.reports(typ, slices.Concat(hourly(dayOf(1, 1), dayOf(1, 12), 30_000), hourly(dayOf(1, 12), dayOf(2, 1), 31_500)[1:]))
 		x := MeterExchange{Source: typ + ":1", Channel: "power", Time: dayOf(1, 12), OldReading: 30_264, NewReading: 31_500}
-		must(w.CreateExchange(ctx, w.owner, w.org, x))
+		require.Value(w.CreateExchange(ctx, w.owner, w.org, x))
 	}
 	w.unit("main", "kWh", 0.001)
 	var stated []string
 	all, _, err := w.Exchanges(ctx, w.owner, w.org, "", iam.Page{})
-	w.check(err)
+	require.OK(t, err)
 	for _, x := range all {
 		stated = append(stated, fmt.Sprint(x.OldReading, x.NewReading, " ", x.Unit))
 	}
@@ -242,8 +243,8 @@ func TestAChangeOfUnitIsMarked(t *testing.T) {
 		w.ahead = 100 * time.Hour
 		w.meter("main", x.before, 2000*x.factor) // a channel without readings has no past to mark
 		w.unit("main", x.after, 0)
-		change := must(must(w.History.Reader(ctx, w.owner, w.org)).UnitChanges(ctx, "power"))[0]
-		w.check(w.History.Delete(ctx, w.owner, w.org, "main:1", "power"))
+		change := require.Value(require.Value(w.History.Reader(ctx, w.owner, w.org)).UnitChanges(ctx, "power"))[0]
+		require.OK(t, w.History.Delete(ctx, w.owner, w.org, "main:1", "power"))
 		start := time.UnixMilli(change.At - 1).Truncate(time.Hour).Add(-47 * time.Hour) // the unit has changed after 47 hours
 		var samples []sample
 		for i, s := range hourly(start, start.Add(96*time.Hour), 3000) {
@@ -257,11 +258,11 @@ func TestAChangeOfUnitIsMarked(t *testing.T) {
 			return strings.Contains(fmt.Sprint(c.Notes, c.PastNotes), " in "+x.before+", ")
 		}
 		for _, kind := range []string{KindValue, KindTable, KindBar} {
-			w.equal(names(must(w.preview(power(kind, "")).Latest(ctx))[0]), "true")
+			w.equal(names(require.Value(w.preview(power(kind, "")).Latest(ctx))[0]), "true")
 		}
-		w.equal(names(must(w.preview(power(KindValue, Sum)).Latest(ctx))[0]), "true")
+		w.equal(names(require.Value(w.preview(power(KindValue, Sum)).Latest(ctx))[0]), "true")
 		w.reports("main", samples[48:])
-		w.equal(names(must(w.preview(power(KindValue, Sum)).Latest(ctx))[0]), "false")
+		w.equal(names(require.Value(w.preview(power(KindValue, Sum)).Latest(ctx))[0]), "false")
 
 		hours := func(from, to int) Period {
 			return Period{From: start.Add(time.Duration(from) * time.Hour), To: start.Add(time.Duration(to) * time.Hour)}
@@ -283,11 +284,13 @@ func TestAChangeOfUnitIsMarked(t *testing.T) {
 		w.unit("fridge", x.after, 0)
 		w.record("cold-3", "power", 0, 1, 2, 3)
 		id := w.share(everybody, power(KindSeries, ""), power(KindSeries, Sum), power(KindConsumption, ""))
-		for _, part := range must(w.Report(ctx, w.owner, w.org, ReportRequest{Dashboard: id, Unit: Day, Before: start.Add(48 * time.Hour).UTC()})).Parts {
+		for _, part := range require.Value(w.Report(ctx, w.owner, w.org, ReportRequest{
+			Dashboard: id, Unit: Day, Before: start.Add(48 * time.Hour).UTC(),
+		})).Parts {
 			w.equal(strings.Count(fmt.Sprint(part.Notes), "The unit changed"), "1")
 		}
-		rivals := must(w.Open(ctx, w.key("viewer", "rival"), w.org, id, ""))
-		w.equal(slices.ContainsFunc(must(rivals.Load(ctx, hours(10, 60))), names), "false")
+		rivals := require.Value(w.Open(ctx, w.key("viewer", "rival"), w.org, id, ""))
+		w.equal(slices.ContainsFunc(require.Value(rivals.Load(ctx, hours(10, 60))), names), "false")
 	}
 }
 
@@ -296,12 +299,12 @@ func (w *world) replace(typ string, samples []sample) {
 	scope := history.ImportScope{Readings: int64(len(samples)), OnConflict: history.ReplaceValue}
 	scope.First, scope.Last = time.UnixMilli(samples[0].at), time.UnixMilli(samples[len(samples)-1].at)
 	id, _, err := w.History.StartImport(w.t.Context(), w.owner, w.org, scope)
-	w.check(err)
+	require.OK(w.t, err)
 	var batch strings.Builder
 	for _, s := range samples {
 		fmt.Fprintf(&batch, "%s,%s:1,power,%s\n", time.UnixMilli(s.at).UTC().Format(time.RFC3339Nano), typ, decimal(s.value))
 	}
-	must(w.History.ImportBatch(w.t.Context(), w.owner, w.org, id, batch.String()))
+	require.Value(w.History.ImportBatch(w.t.Context(), w.owner, w.org, id, batch.String()))
 }
 
 // corrected stores a device's readings with two stretches of wrong ones. It replaces one, and deletes the other.
@@ -318,10 +321,12 @@ func (w *world) corrected(random *rand.Rand, typ string, right []sample) []sampl
 		wrong[deleted+i].value /= 10
 	}
 	w.reports(typ, wrong)
-	w.check(w.History.Store.Flush(w.t.Context(), w.org))
+	require.OK(w.t, w.History.Store.Flush(w.t.Context(), w.org))
 	w.replace(typ, right[replaced:replaced+length])
 	since, until := time.UnixMilli(right[deleted].at), time.UnixMilli(right[deleted+deletedLength].at)
-	must(w.History.DeletePeriod(w.t.Context(), w.owner, w.org, history.PeriodDeletion{Source: typ + ":1", Channel: "power", Since: since, Until: until}))
+	require.Value(w.History.DeletePeriod(w.t.Context(), w.owner, w.org, history.PeriodDeletion{
+		Source: typ + ":1", Channel: "power", Since: since, Until: until,
+	}))
 	return slices.Delete(slices.Clone(right), deleted, deleted+deletedLength)
 }
 
@@ -351,8 +356,8 @@ func heldMean(samples []sample, p Period) (mean float64) {
 }
 
 func (w *world) querySteps(source string, q history.StepQuery) []tsdb.Point {
-	reader := must(w.History.Reader(w.t.Context(), w.owner, w.org))
-	return must(must(reader.Channel(w.t.Context(), source, "power")).QuerySteps(w.t.Context(), q))
+	reader := require.Value(w.History.Reader(w.t.Context(), w.owner, w.org))
+	return require.Value(require.Value(reader.Channel(w.t.Context(), source, "power")).QuerySteps(w.t.Context(), q))
 }
 
 // The meters are read monthly, daily and unevenly. All get corrections, and one gets a new unit.
@@ -395,10 +400,12 @@ func TestAPeriodHasOneFigureEverywhere(t *testing.T) {
 		}
 		average := Panel{Kind: KindSeries, Step: Month, Sources: []PanelSource{{Device: "load:1", Channel: "power"}}}
 		combined := Panel{Kind: KindSeries, Step: Month, Sources: []PanelSource{{Type: "load", Channel: "power", Combine: Sum}}}
-		id := must(w.Create(ctx, w.owner, w.org, Definition{Name: "Bill", Zone: "Europe/Berlin", Panels: []Panel{use, average, combined}}, everybody)).ID
+		id := require.Value(w.Create(ctx, w.owner, w.org, Definition{
+			Name: "Bill", Zone: "Europe/Berlin", Panels: []Panel{use, average, combined},
+		}, everybody)).ID
 		for month := 9; month <= 11; month++ {
 			period := Period{From: dayOf(month, 1), To: dayOf(month+1, 1)}
-			report := must(w.Report(ctx, w.owner, w.org, ReportRequest{Dashboard: id, Unit: Month, Before: period.To}))
+			report := require.Value(w.Report(ctx, w.owner, w.org, ReportRequest{Dashboard: id, Unit: Month, Before: period.To}))
 
 			used := (totalAt(meters, period.To.UnixMilli()) - totalAt(meters, period.From.UnixMilli())) / 1000
 			c, summary := w.during(period, use), columnsOf(report.Parts[0].Summary)
@@ -419,7 +426,7 @@ func TestAPeriodHasOneFigureEverywhere(t *testing.T) {
 			w.near(w.querySteps("load:1", q)[month-9].WeightedMean(), mean, seed, month, "query")
 		}
 
-		w.check(w.History.Store.Expire(ctx, w.org, tsdb.Retention{Raw: 1, Minutes: 900, Hours: 900, Days: 900}, w.Now()))
+		require.OK(t, w.History.Store.Expire(ctx, w.org, tsdb.Retention{Raw: 1, Minutes: 900, Hours: 900, Days: 900}, w.Now()))
 		period := Period{From: dayOf(10, 1), To: dayOf(11, 1)}
 		c := w.during(period, average)
 		w.equal([]any{math.Abs(c.Lines[0].Points[0].Mean()/heldMean(loads, period)-1) < 0.005, c.Caption()}, "[true averages of 1 month; "+partlyEstimated+"]")
@@ -454,14 +461,14 @@ func TestSparseReadingsStayInTheExport(t *testing.T) {
 	typed := monthly(1, 9000.5, 9250, 9500, 9750)
 	w.reports("flat", slices.Concat(typed, hourly(dayOf(2, 10).Add(time.Hour), dayOf(2, 11), 9300)))
 	export := func() string {
-		channels := must(must(w.History.Reader(ctx, w.owner, w.org)).Channels(ctx, "flat:1"))
+		channels := require.Value(require.Value(w.History.Reader(ctx, w.owner, w.org)).Channels(ctx, "flat:1"))
 		var file strings.Builder
-		w.check(history.Export{Channels: channels, From: dayOf(0, 1), To: dayOf(6, 1), WithSparse: true}.WriteCSV(ctx, &file))
+		require.OK(t, history.Export{Channels: channels, From: dayOf(0, 1), To: dayOf(6, 1), WithSparse: true}.WriteCSV(ctx, &file))
 		return fmt.Sprint(columnsOf([]byte(file.String()))["value"])
 	}
 	w.equal(strings.Count(export(), " ")+1, "28")
 	for _, keep := range []tsdb.Retention{{Raw: 40, Minutes: 900, Hours: 900, Days: 900}, {Raw: 1, Minutes: 1, Hours: 1, Days: 900}} {
-		w.check(w.History.Store.Expire(ctx, w.org, keep, dayOf(5, 1)))
+		require.OK(t, w.History.Store.Expire(ctx, w.org, keep, dayOf(5, 1)))
 		w.equal(export(), "[9000.5 9250 9500 9750]")
 		w.replace("flat", typed) // importing them again adds nothing
 		w.equal(w.querySteps("flat:1", history.StepQuery{From: dayOf(0, 1), To: dayOf(1, 20), Months: true})[0].Count, "1")

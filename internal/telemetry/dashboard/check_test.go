@@ -8,6 +8,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 const exampleFile = `{
@@ -17,12 +18,12 @@ const exampleFile = `{
 }`
 
 func TestFilesAsPeopleSaveThem(t *testing.T) {
-	want := must(Parse([]byte(exampleFile)))
+	want := require.Value(Parse([]byte(exampleFile)))
 	if p := want.Panels[0]; p.Min == nil || p.Decimals == nil || p.Thresholds[0].Below == nil {
 		t.Fatalf("a zero is lost: %+v", p)
 	}
-	wide := must(unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(exampleFile))
-	for _, file := range []string{"\ufeff" + exampleFile, strings.ReplaceAll(exampleFile, "\n", "\r\n"), wide, string(must(want.Export()))} {
+	wide := require.Value(unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(exampleFile))
+	for _, file := range []string{"\ufeff" + exampleFile, strings.ReplaceAll(exampleFile, "\n", "\r\n"), wide, string(require.Value(want.Export()))} {
 		if got, err := Parse([]byte(file)); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%q gives %+v, %v", file, got, err)
 		}
@@ -74,9 +75,9 @@ func FuzzParse(f *testing.F) {
 			}
 			return
 		}
-		exported := must(d.Export())
+		exported := require.Value(d.Export())
 		again, err := Parse(exported)
-		if err != nil || string(must(again.Export())) != string(exported) {
+		if err != nil || string(require.Value(again.Export())) != string(exported) {
 			t.Fatalf("%s does not read back: %v", exported, err)
 		}
 	})

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -57,22 +58,22 @@ func TestCalendarRanges(t *testing.T) {
 		{"America/Santiago", "2025-09-07", "today", "2025-09-07T01:00:00-03:00 23h0m0s"},
 		{"America/Havana", "2025-11-02", "today", "2025-11-02T00:00:00-04:00 25h0m0s"},
 	} {
-		now := must(time.ParseInLocation(time.DateTime, x[1]+" 15:00:00", must(tsdb.LoadZone(x[0]))))
-		p := must(RangeNamed(x[2])).At(now)
+		now := require.Value(time.ParseInLocation(time.DateTime, x[1]+" 15:00:00", require.Value(tsdb.LoadZone(x[0]))))
+		p := require.Value(RangeNamed(x[2])).At(now)
 		w := &world{t: t}
 		w.equal(fmt.Sprint(p.From.Format(time.RFC3339), " ", p.To.Sub(p.From)), x[3])
-		days := must(p.steps(oneDay))
+		days := require.Value(p.steps(oneDay))
 		w.equal([]int64{days.from() - p.From.UnixMilli(), days.to() - p.To.UnixMilli()}, "[0 0]")
 	}
 }
 
 func TestPreviousAndNextPeriod(t *testing.T) {
-	w, now := &world{t: t}, time.Date(2026, 3, 31, 15, 20, 0, 0, must(time.LoadLocation("Europe/Berlin")))
+	w, now := &world{t: t}, time.Date(2026, 3, 31, 15, 20, 0, 0, require.Value(time.LoadLocation("Europe/Berlin")))
 	for name, want := range map[string]string{
 		"yesterday": "Sun 29 Mar 2026", "this-month": "February 2026", "last-year": "Jan 2024 to Dec 2024",
 		"6h": "31 Mar 04:00 to 10:00", "7d": "18 Mar to 24 Mar 2026", "1y": "Apr 2024 to Mar 2025",
 	} {
-		r := must(RangeNamed(name))
+		r := require.Value(RangeNamed(name))
 		previous, _, _ := r.At(now).Shifted(-1, now)
 		_, back, _ := previous.Shifted(1, now)
 		_, _, hasNext := r.At(now).Shifted(1, now)
@@ -81,7 +82,7 @@ func TestPreviousAndNextPeriod(t *testing.T) {
 }
 
 func TestComparisonWithThePreviousPeriod(t *testing.T) {
-	w, berlin := newWorld(t), must(time.LoadLocation("Europe/Berlin"))
+	w, berlin := newWorld(t), require.Value(time.LoadLocation("Europe/Berlin"))
 	now := time.Date(2025, 3, 31, 6, 30, 0, 0, berlin)
 	w.Now = func() time.Time { return now }
 	w.meter("main", "kWh")
@@ -101,18 +102,18 @@ func TestComparisonWithThePreviousPeriod(t *testing.T) {
 		"last-month": "February 2025: 1344 in 28 bars; January 2025: 744, +81% []",
 		"7d":         "24 Mar 05:30 CET to 31 Mar 06:30 CEST: 502.5 in 8 bars; 17 Mar 05:30 to 24 Mar 05:30: 504, +0% []",
 	} {
-		content := w.during(must(RangeNamed(name)).At(now), p)
+		content := w.during(require.Value(RangeNamed(name)).At(now), p)
 		c, earlier := content.Consumption, content.Consumption.Previous
 		const format = "%s: %v in %d bars; %s: %v, %+.0f%% %v"
 		w.equal(fmt.Sprintf(format, c.Words(), c.Sum.Total, c.count(), earlier.Words, earlier.Total, 100*earlier.Change, content.PastNotes), want)
 	}
 	p.Range = "this-year"
-	c := w.during(must(RangeNamed("1h")).At(now), p)
+	c := w.during(require.Value(RangeNamed("1h")).At(now), p)
 	w.equal([]any{c.Consumption.Sum.Amounts[:4], c.PastNotes}, "[[744 1344 2175 NaN] [the previous period has no readings to compare with]]")
 
 	lowest := power(KindSeries, "")
 	lowest.Step, lowest.PerStep = Month, Min
-	c = w.during(must(RangeNamed("1y")).At(now), lowest)
+	c = w.during(require.Value(RangeNamed("1y")).At(now), lowest)
 	w.equal([]any{means(c.Lines[0]), c.Caption()}, "[[5000 5744 7088] lowest values of 1 month]")
 }
 
@@ -133,7 +134,7 @@ func TestConsumptionSaysWhatItDoesNotKnow(t *testing.T) {
 	w.equal(w.show(panelOf(KindConsumption, PanelSource{Channel: "kw"})).Notes[0][:32], "kw is in kW, so it is no counter")
 
 	id := w.share(everybody, panelOf(KindConsumption, all))
-	rivals := must(w.Open(t.Context(), w.key("viewer", "rival"), w.org, id, ""))
+	rivals := require.Value(w.Open(t.Context(), w.key("viewer", "rival"), w.org, id, ""))
 	file := w.sheet(rivals)
 	w.equal([]any{file[0][2:4], file[1][2:4], strings.Contains(fmt.Sprint(file), "cold-2")}, "[[cold-3 (kWh) Total (kWh)] [2 2] false]")
 }
@@ -150,7 +151,7 @@ func TestDailyCounterAfterExpiry(t *testing.T) {
 		w.reports("solar", samples)
 		week := Period{From: time.Date(2025, 5, 5, 0, 0, 0, 0, time.UTC), To: time.Date(2025, 5, 12, 0, 0, 0, 0, time.UTC)}
 		for _, hours := range []int64{900, 1} {
-			w.check(w.History.Store.Expire(t.Context(), w.org, tsdb.Retention{Raw: 1, Minutes: 1, Hours: hours, Days: 900}, start.AddDate(0, 2, 0)))
+			require.OK(t, w.History.Store.Expire(t.Context(), w.org, tsdb.Retention{Raw: 1, Minutes: 1, Hours: hours, Days: 900}, start.AddDate(0, 2, 0)))
 			days := w.during(week, power(KindConsumption, "")).Consumption.Sum.Amounts
 			w.equal(days, "[24 24 24 24 24 24 24]")
 		}

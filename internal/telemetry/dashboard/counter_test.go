@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -61,7 +62,7 @@ func (w *world) threeDays(device, channel string, first, off float64, n int) {
 		}
 		readings = append(readings, r)
 	}
-	must(w.History.Store.Append(w.t.Context(), w.org, readings, nil))
+	require.Value(w.History.Store.Append(w.t.Context(), w.org, readings, nil))
 }
 
 // daysOf returns the bars of those days, their marks, and the notes.
@@ -210,7 +211,7 @@ func (m *trueMeter) check(t *testing.T, seed uint64, c *Consumption) {
 }
 
 func TestABarIsRightOrMarked(t *testing.T) {
-	steps := must(Period{From: meterStart, To: meterStart.AddDate(0, 0, trueDays)}.steps(oneDay))
+	steps := require.Value(Period{From: meterStart, To: meterStart.AddDate(0, 0, trueDays)}.steps(oneDay))
 	var bars, marked [3]int // by the number of faults
 	for seed := range uint64(1200) {
 		meter, faults := randomFaultyMeter(seed)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/base/zones"
@@ -33,19 +34,19 @@ var cold2 = records.DeviceName{Type: "fridge", ID: "cold-2"}
 
 func (w *world) handOver(device records.DeviceName, to string, date time.Time, from ...string) (result devices.HandoverResult) {
 	w.t.Helper()
-	w.check(w.Devices.HandOver(w.t.Context(), w.owner, w.org, devices.NewHandover{Device: device, To: to, From: from, Date: date}, &result))
+	require.OK(w.t, w.Devices.HandOver(w.t.Context(), w.owner, w.org, devices.NewHandover{Device: device, To: to, From: from, Date: date}, &result))
 	return result
 }
 
 // values returns what somebody gets of a channel of cold-2 in the 500 minutes after the start, or the error.
 func (w *world) values(a iam.Actor, channel string) string {
 	ctx := w.t.Context()
-	c, err := must(w.History.Reader(ctx, a, w.org)).Channel(ctx, "cold-2", channel)
+	c, err := require.Value(w.History.Reader(ctx, a, w.org)).Channel(ctx, "cold-2", channel)
 	if err != nil {
 		return fmt.Sprint(errs.CodeOf(err) == errs.NotFound, " not found")
 	}
 	var all []string
-	for _, p := range must(c.Query(ctx, w.start, w.minute(500), 0, "")) {
+	for _, p := range require.Value(c.Query(ctx, w.start, w.minute(500), 0, "")) {
 		all = append(all, cmp.Or(p.Text, fmt.Sprint(p.Sum)))
 	}
 	return strings.Join(all, " ")
@@ -65,7 +66,7 @@ var customers = []string{"ann", "bob", "cy"}
 func (w *world) randomHandovers(random *rand.Rand, i int, p Period) []modelTenure {
 	device := records.DeviceName{Type: fmt.Sprint("t", i), ID: "1"}
 	for _, group := range []string{customers[0], "house"} {
-		w.check(w.Devices.ChangeGroupDevices(w.t.Context(), w.owner, w.org, group, []records.DeviceName{device}, nil))
+		require.OK(w.t, w.Devices.ChangeGroupDevices(w.t.Context(), w.owner, w.org, group, []records.DeviceName{device}, nil))
 	}
 	dates := make([]int64, random.IntN(5))
 	for k := range dates {
@@ -85,7 +86,7 @@ func (w *world) randomHandovers(random *rand.Rand, i int, p Period) []modelTenur
 // Each customer's consumption is that of her own times, to herself, through a link and to the owner. The house has the whole.
 func TestHandedOverConsumptionAgainstAReference(t *testing.T) {
 	for seed, name := range []string{"Europe/Berlin", "Asia/Kolkata"} {
-		w, zone, ctx := newWorld(t), must(zones.Load(name)), t.Context()
+		w, zone, ctx := newWorld(t), require.Value(zones.Load(name)), t.Context()
 		random := rand.New(rand.NewPCG(114, uint64(seed)))
 		period := Period{From: time.Date(2025, 10, 24, 0, 0, 0, 0, zone), To: time.Date(2025, 11, 4, 0, 0, 0, 0, zone)}
 		fleet := w.randomMeters(random, period)
@@ -113,10 +114,12 @@ func TestHandedOverConsumptionAgainstAReference(t *testing.T) {
 			ofGroup := panel
 			ofGroup.Sources = []PanelSource{{Channel: "power", Group: customer}}
 			_, token, err := w.CreateLink(ctx, w.owner, w.org, id, LinkTerms{Name: customer, Group: customer})
-			w.check(err)
-			views := []*View{must(w.Open(ctx, w.key("viewer", customer), w.org, id, "")), must(w.OpenLink(ctx, w.org, token, "", "")), w.preview(ofGroup)}
+			require.OK(t, err)
+			views := []*View{
+				require.Value(w.Open(ctx, w.key("viewer", customer), w.org, id, "")), require.Value(w.OpenLink(ctx, w.org, token, "", "")), w.preview(ofGroup),
+			}
 			for way, v := range views {
-				c := must(v.Load(ctx, period))[0].Consumption
+				c := require.Value(v.Load(ctx, period))[0].Consumption
 				for step, got := range c.Sum.Amounts {
 					if math.IsNaN(got) {
 						got = 0
@@ -129,7 +132,7 @@ func TestHandedOverConsumptionAgainstAReference(t *testing.T) {
 			for _, customer := range append(slices.Clone(customers), "house") {
 				check(customer)
 			}
-			w.check(w.History.Store.Expire(ctx, w.org, tsdb.Retention{Raw: 4, Minutes: 90, Hours: 90, Days: 90}, period.To))
+			require.OK(t, w.History.Store.Expire(ctx, w.org, tsdb.Retention{Raw: 4, Minutes: 90, Hours: 90, Days: 90}, period.To))
 		}
 		panel.Sources = []PanelSource{{Channel: "power", Group: "ann"}, {Channel: "power", Group: "bob"}, {Channel: "power", Group: "cy"}}
 		together := w.during(period, panel)
@@ -164,20 +167,20 @@ func TestHandedOverReadingsAgainstAReference(t *testing.T) {
 				return !slices.ContainsFunc(tenures, func(x modelTenure) bool { return x.customer == customer && x.from <= s.at && s.at < x.to })
 			})
 			w.reports(typ+customer, own)
-			c, err := must(w.History.Reader(ctx, w.key("viewer", customer), w.org)).Channel(ctx, typ+":1", "power")
+			c, err := require.Value(w.History.Reader(ctx, w.key("viewer", customer), w.org)).Channel(ctx, typ+":1", "power")
 			if len(own) == 0 {
 				w.refused(err, errs.NotFound, "not found")
 				continue
 			}
-			w.check(err)
-			reference := must(must(w.History.Reader(ctx, w.owner, w.org)).Channel(ctx, typ+customer+":1", "power"))
-			w.equal(must(c.Last(ctx)), fmt.Sprint(must(reference.Last(ctx))))
+			require.OK(t, err)
+			reference := require.Value(require.Value(w.History.Reader(ctx, w.owner, w.org)).Channel(ctx, typ+customer+":1", "power"))
+			w.equal(require.Value(c.Last(ctx)), fmt.Sprint(require.Value(reference.Last(ctx))))
 			for range 40 {
 				from := period.From.UnixMilli() + random.Int64N(period.To.Sub(period.From).Milliseconds())
 				to := from + random.Int64N(3)*random.Int64N(3*oneDay.Milliseconds())
 				grid := tsdb.Grid{Step: []int64{1, 15, 60, 1440, 10080}[random.IntN(5)] * minuteMillis, Zone: []string{"", "Asia/Kolkata"}[random.IntN(2)]}
 				grid.Latest, grid.Before, grid.After = random.IntN(2) == 0, random.IntN(3), random.IntN(3)
-				w.equal(must(c.Aggregate(ctx, from, to, grid)), fmt.Sprint(must(reference.Aggregate(ctx, from, to, grid))))
+				w.equal(require.Value(c.Aggregate(ctx, from, to, grid)), fmt.Sprint(require.Value(reference.Aggregate(ctx, from, to, grid))))
 			}
 		}
 	}
@@ -186,7 +189,7 @@ func TestHandedOverReadingsAgainstAReference(t *testing.T) {
 func TestEachCustomerHasHerOwnChannelsAndTotals(t *testing.T) {
 	w, ctx := newWorld(t), t.Context()
 	formulas := map[string]history.Display{"hours": {Formula: &reading.Formula{Text: "($previous(hours) ?? 0) + running"}}}
-	w.check(w.History.SetTypeDisplays(ctx, w.owner, w.org, "fridge", formulas))
+	require.OK(t, w.History.SetTypeDisplays(ctx, w.owner, w.org, "fridge", formulas))
 	w.record("cold-2", "hours", 0, 100, 101, 103, 106, 110, 115)
 	w.record("cold-2", "guest", 0, "Ann")
 	w.record("cold-2", "door", 0, "open", "shut", nil, nil, nil, "ajar")
@@ -197,8 +200,8 @@ func TestEachCustomerHasHerOwnChannelsAndTotals(t *testing.T) {
 	w.equal([]string{w.values(acme, "guest"), w.values(rival, "guest")}, "[Ann "+notFound+"]")
 	w.equal(w.values(rival, "door"), "")
 
-	fleet := must(must(w.History.Reader(ctx, rival, w.org)).Fleet(ctx, selector.Selector{}))
-	w.equal(must(fleet.ChannelNames(ctx)), "[door hours]")
+	fleet := require.Value(require.Value(w.History.Reader(ctx, rival, w.org)).Fleet(ctx, selector.Selector{}))
+	w.equal(require.Value(fleet.ChannelNames(ctx)), "[door hours]")
 }
 
 // Sources with more than 500 devices are scanned, and not read one by one.
@@ -210,29 +213,29 @@ func TestHandoverInALargeGroup(t *testing.T) {
 		many = append(many, records.DeviceName{Type: "fridge", ID: fmt.Sprint("n", i+1)})
 	}
 	for _, group := range []string{"acme", "rival"} {
-		w.check(w.Devices.ChangeGroupDevices(ctx, w.owner, w.org, group, many, nil))
+		require.OK(t, w.Devices.ChangeGroupDevices(ctx, w.owner, w.org, group, many, nil))
 	}
 	w.record("cold-2", "kwh", 0, 10, 11, 13, 16, 20)
 	w.record("cold-2", "secret", 0, 1)
 	w.handOver(cold2, "rival", w.minute(2))
 	for group, want := range map[string]string{"acme": "[[10 11] [11] [kwh secret] 3]", "rival": "[[13 16 20] [20] [kwh] 7]"} {
 		key := w.key("viewer", group)
-		fleet := must(must(w.History.Reader(ctx, key, w.org)).Fleet(ctx, selector.Selector{}))
+		fleet := require.Value(require.Value(w.History.Reader(ctx, key, w.org)).Fleet(ctx, selector.Selector{}))
 		var scanned, latest []float64
-		w.check(fleet.Scan(ctx, tsdb.Range{Channel: "kwh", To: math.MaxInt64}, func(_ tsdb.Name, points []tsdb.Point) error {
+		require.OK(t, fleet.Scan(ctx, tsdb.Range{Channel: "kwh", To: math.MaxInt64}, func(_ tsdb.Name, points []tsdb.Point) error {
 			for _, p := range points {
 				scanned = append(scanned, p.Sum)
 			}
 			return nil
 		}))
-		w.check(fleet.Latest(ctx, "kwh", func(some []tsdb.Latest) error {
+		require.OK(t, fleet.Latest(ctx, "kwh", func(some []tsdb.Latest) error {
 			for _, l := range some {
 				latest = append(latest, l.Last.Sum)
 			}
 			return nil
 		}))
 		var channels []string
-		for _, c := range must(fleet.First(ctx, 10, nil)) {
+		for _, c := range require.Value(fleet.First(ctx, 10, nil)) {
 			channels = append(channels, c.Channel)
 		}
 		used := w.show(panelOf(KindConsumption, PanelSource{Group: group, Channel: "kwh"})).Consumption.Sum.Total
@@ -244,13 +247,13 @@ func TestLinksAndReportsStayWithTheirCustomers(t *testing.T) {
 	w, ctx := newWorld(t), t.Context()
 	w.record("cold-2", "kwh", 0, 10, 11, 13, 16, 20)
 	panels := []Panel{panelOf(KindConsumption, PanelSource{Channel: "kwh"}), panelOf(KindTable, PanelSource{Channel: "kwh"})}
-	id := must(w.Create(ctx, w.owner, w.org, Definition{Name: "Flat", Type: "fridge", Panels: panels}, Sharing{Audience: Org})).ID
+	id := require.Value(w.Create(ctx, w.owner, w.org, Definition{Name: "Flat", Type: "fridge", Panels: panels}, Sharing{Audience: Org})).ID
 	link := func(id string, terms LinkTerms) func() string {
 		terms.Name = "Tenant"
 		_, token, err := w.CreateLink(ctx, w.owner, w.org, id, terms)
-		w.check(err)
+		require.OK(t, err)
 		return func() string {
-			shown := must(must(w.OpenLink(ctx, w.org, token, "", "cold-2")).Load(ctx, Period{From: w.start, To: w.minute(500)}))
+			shown := require.Value(require.Value(w.OpenLink(ctx, w.org, token, "", "cold-2")).Load(ctx, Period{From: w.start, To: w.minute(500)}))
 			return fmt.Sprint(shown[0].Consumption.Sum.Total, " in rows: ", len(shown[1].Rows))
 		}
 	}
@@ -263,7 +266,7 @@ func TestLinksAndReportsStayWithTheirCustomers(t *testing.T) {
 	w.equal([]string{ofFormer(), ofFormerGroup(), ofNext()}, "[3 in rows: 0 3 in rows: 0 7 in rows: 1]")
 
 	report := func(a iam.Actor, where string) string {
-		r := must(w.Report(ctx, a, w.org, ReportRequest{Dashboard: id, Unit: Day, Before: w.start.Add(oneDay).UTC(), Where: where}))
+		r := require.Value(w.Report(ctx, a, w.org, ReportRequest{Dashboard: id, Unit: Day, Before: w.start.Add(oneDay).UTC(), Where: where}))
 		return strings.Fields(r.Parts[0].Figures[0].Value)[0]
 	}
 	got := []string{report(w.key("viewer", "acme"), ""), report(w.key("viewer", "rival"), ""), report(w.owner, `id = "cold-2"`), report(w.owner, "")}
@@ -276,7 +279,7 @@ func TestHandoverAcrossAnExchange(t *testing.T) {
 	w.threeDays("cold-2", "kwh", 2130, -2000, 999)
 	date := meterStart.Add(37*time.Hour + 21*time.Minute)
 	x := MeterExchange{Source: "cold-2", Channel: "kwh", Time: date.Add(-time.Hour), OldReading: 2167.4, NewReading: 167.4}
-	x = must(w.CreateExchange(ctx, w.owner, w.org, x))
+	x = require.Value(w.CreateExchange(ctx, w.owner, w.org, x))
 	w.handOver(cold2, "rival", date)
 	for group, want := range map[string]string{"acme": "[24 13.35 NaN] [false false false]", "rival": "[NaN 10.65 24] [false false false]"} {
 		w.equal(w.daysOf(PanelSource{Group: group, Channel: "kwh"})[:len(want)], want)
@@ -300,7 +303,7 @@ func TestCustomersGainNothingByAHandover(t *testing.T) {
 	err := w.Devices.HandOver(ctx, rival, w.org, devices.NewHandover{Device: cold2, To: "second"}, new(devices.HandoverResult))
 	w.refused(err, errs.Denied, "limited")
 	w.refused(w.Devices.ImportHandover(ctx, rival, w.org, records.Handover{Source: "fridge:cold-2", Date: 1, From: []string{"second"}}), errs.Denied, "limited")
-	w.check(w.Devices.ChangeGroupDevices(ctx, rival, w.org, "second", []records.DeviceName{cold2}, nil))
+	require.OK(t, w.Devices.ChangeGroupDevices(ctx, rival, w.org, "second", []records.DeviceName{cold2}, nil))
 	w.equal(w.values(rival, "kwh"), "13 16")
 
 	// Neither can write or compare the other's readings.
@@ -309,7 +312,7 @@ func TestCustomersGainNothingByAHandover(t *testing.T) {
 	}
 	_, err = w.History.CompareBatch(ctx, rival, w.org, batch(1))
 	w.refused(err, errs.Denied, "another customer")
-	w.equal(len(must(w.History.CompareBatch(ctx, rival, w.org, batch(3)))), "1")
+	w.equal(len(require.Value(w.History.CompareBatch(ctx, rival, w.org, batch(3)))), "1")
 	for _, minute := range []int{1, 3} {
 		_, err = w.History.CompareBatch(ctx, w.key("owner", "acme"), w.org, batch(minute))
 		w.refused(err, errs.NotFound, "cold-2")
@@ -317,7 +320,7 @@ func TestCustomersGainNothingByAHandover(t *testing.T) {
 
 	// A group that takes the id of a deleted one does not get its periods.
 	w.equal(w.values(w.key("viewer", "acme"), "kwh"), "10 11")
-	w.check(w.Devices.DeleteGroup(ctx, w.owner, w.org, "acme"))
+	require.OK(t, w.Devices.DeleteGroup(ctx, w.owner, w.org, "acme"))
 	w.group("acme")
 	w.equal(w.values(w.key("viewer", "acme"), "kwh"), notFound)
 }
@@ -328,16 +331,16 @@ func TestHandoversStayWithTheHistory(t *testing.T) {
 	w.handOver(cold2, "rival", w.minute(2))
 	acme, rival := w.key("viewer", "acme"), w.key("viewer", "rival")
 	rejoin := func() {
-		w.check(w.Devices.ChangeGroupDevices(ctx, w.owner, w.org, "rival", []records.DeviceName{cold2}, nil))
+		require.OK(t, w.Devices.ChangeGroupDevices(ctx, w.owner, w.org, "rival", []records.DeviceName{cold2}, nil))
 	}
-	w.check(w.Devices.DeleteDevice(ctx, w.owner, w.org, "fridge", "cold-2"))
+	require.OK(t, w.Devices.DeleteDevice(ctx, w.owner, w.org, "fridge", "cold-2"))
 	_, _, err := w.Devices.ReplaceDevice(ctx, w.owner, records.Device{Org: w.org, Type: "fridge", ID: "cold-2"}, secret.String{})
-	w.check(err)
+	require.OK(t, err)
 	rejoin()
 	w.equal([]string{w.values(acme, "kwh"), w.values(rival, "kwh")}, "[10 11 13 16]")
 	w.equal(w.values(rival, "kwh"), "13 16")
 
-	w.check(w.Devices.DeleteDevice(ctx, w.owner, w.org, "fridge", "cold-2"))
+	require.OK(t, w.Devices.DeleteDevice(ctx, w.owner, w.org, "fridge", "cold-2"))
 	w.fridge("cold-2")
 	rejoin()
 	w.record("cold-2", "kwh", 0, 1, 2, 3)
@@ -349,7 +352,7 @@ func TestChangesOfThePastWarn(t *testing.T) {
 	w.record("cold-2", "kwh", 0, 10)
 	said := func(change func(context.Context) error) string {
 		ctx, warnings := warning.Collect(t.Context())
-		w.check(change(ctx))
+		require.OK(t, change(ctx))
 		var kinds []string
 		for _, kind := range []string{"also get the past", "finished totals of group", "totals of types", "device handover"} {
 			if strings.Contains(warnings.String(), kind) {
@@ -366,7 +369,7 @@ func TestChangesOfThePastWarn(t *testing.T) {
 	w.equal(move("rival", []records.DeviceName{{Type: "fridge", ID: "cold-10"}}, nil), "") // it has no past
 	w.equal(move("rival", []records.DeviceName{cold2}, nil), "also get the past, device handover")
 	w.equal(move("acme", nil, []records.DeviceName{cold2}), "finished totals of group, device handover")
-	must(w.Devices.CreateGroup(t.Context(), w.owner, records.Group{Org: w.org, ID: "okafor", Where: `metadata.tenant = "okafor"`}))
+	require.Value(w.Devices.CreateGroup(t.Context(), w.owner, records.Group{Org: w.org, ID: "okafor", Where: `metadata.tenant = "okafor"`}))
 	w.equal(said(func(ctx context.Context) error {
 		_, err := w.Devices.DescribeDevice(ctx, w.owner, w.org, "fridge", "cold-2", records.DetailsChange{MetadataPatch: `{"tenant": "okafor"}`})
 		return err
@@ -384,7 +387,7 @@ func TestHandoverRequests(t *testing.T) {
 	w.record("cold-2", "kwh", 0, 10, 11, 13, 16)
 	w.group("house", "cold-2")
 	for _, name := range []string{"ann", "bob"} {
-		must(w.Devices.CreateGroup(ctx, w.owner, records.Group{Org: w.org, ID: name, Where: `metadata.tenant = "` + name + `"`}))
+		require.Value(w.Devices.CreateGroup(ctx, w.owner, records.Group{Org: w.org, ID: name, Where: `metadata.tenant = "` + name + `"`}))
 	}
 	try := func(n devices.NewHandover) (result devices.HandoverResult, err error) {
 		n.Device = cmp.Or(n.Device, cold2)
@@ -411,10 +414,10 @@ func TestHandoverRequests(t *testing.T) {
 	w.equal(w.values(w.key("viewer", "acme"), "kwh"), "10 11 13 16") // none of them has changed anything
 
 	toAnn := devices.NewHandover{To: "ann", From: acme, Metadata: `{"tenant": "ann"}`, Date: w.minute(2)}
-	first, again := must(try(toAnn)), must(try(toAnn))
+	first, again := require.Value(try(toAnn)), require.Value(try(toAnn))
 	w.equal([]any{first.From, first.Stayed, first.Repeated, again.Repeated, again.Made == first.Made}, "[[acme] [house] false true true]")
 	toAnn.Date = w.minute(1)
-	must(try(toAnn))
+	require.Value(try(toAnn))
 	_, err := try(devices.NewHandover{To: "bob", Metadata: `{"tenant": "bob"}`})
 	w.refused(err, errs.Invalid, "is in: ann, house")
 	toBob := devices.NewHandover{To: "bob", From: []string{"ann"}, Metadata: `{"tenant": "bob"}`, Date: w.minute(1).Add(-time.Millisecond)}
@@ -423,7 +426,7 @@ func TestHandoverRequests(t *testing.T) {
 	_, err = try(devices.NewHandover{To: "rival", From: []string{"ann"}})
 	w.refused(err, errs.Invalid, "still meets")
 	toBob.Date = w.minute(3)
-	w.equal(must(try(toBob)).Stayed, "[house]")
+	w.equal(require.Value(try(toBob)).Stayed, "[house]")
 	var seen []string
 	for _, group := range []string{"acme", "ann", "bob", "house"} {
 		seen = append(seen, w.values(w.key("viewer", group), "kwh"))
@@ -431,7 +434,7 @@ func TestHandoverRequests(t *testing.T) {
 	w.equal(strings.Join(seen, " / "), "10 / 11 13 / 16 / 10 11 13 16")
 
 	page, next, err := w.Devices.Handovers(ctx, w.owner, w.org, cold2, iam.Page{Limit: 1})
-	w.check(err)
+	require.OK(t, err)
 	rest, end, err := w.Devices.Handovers(ctx, w.owner, w.org, records.DeviceName{}, iam.Page{After: next})
 	w.equal([]any{len(page), page[0].To, len(rest), rest[0].To, end, err}, "[1 ann 1 bob  <nil>]")
 }
@@ -440,27 +443,27 @@ func TestHandoverRequests(t *testing.T) {
 func TestHandoverEndsStateAndCommands(t *testing.T) {
 	w, ctx := newWorld(t), t.Context()
 	device := downlink.Device{Org: w.org, Type: "fridge", ID: "cold-2"}
-	change := desired.Change{Values: must(document.Parse([]byte(`{"celsius": 4}`)))}
+	change := desired.Change{Values: require.Value(document.Parse([]byte(`{"celsius": 4}`)))}
 	shadows := []desired.Shadow{{Device: device}, {Device: device, Name: "door"}}
 	for _, x := range shadows {
-		must(w.Desired.SetShadow(ctx, w.owner, x, change))
+		require.Value(w.Desired.SetShadow(ctx, w.owner, x, change))
 	}
-	sent := must(w.Commands.Send(ctx, w.owner, w.org, command.Request{Devices: []records.DeviceName{cold2}, Name: "defrost"}))[0]
-	must(w.Manage.AddLog(ctx, w.owner, mgmt.Name(device), mgmt.LogEntry{Message: "door left open"}))
+	sent := require.Value(w.Commands.Send(ctx, w.owner, w.org, command.Request{Devices: []records.DeviceName{cold2}, Name: "defrost"}))[0]
+	require.Value(w.Manage.AddLog(ctx, w.owner, mgmt.Name(device), mgmt.LogEntry{Message: "door left open"}))
 	w.handOver(cold2, "rival", time.Time{})
 
 	rival := w.key("manager", "rival")
-	w.equal([]any{must(w.Desired.Shadows(ctx, rival, device)), must(w.Desired.Bytes(ctx, w.org))}, "[[] 0]")
+	w.equal([]any{require.Value(w.Desired.Shadows(ctx, rival, device)), require.Value(w.Desired.Bytes(ctx, w.org))}, "[[] 0]")
 	for _, x := range shadows {
-		w.equal(must(w.Desired.SetShadow(ctx, rival, x, change)).Version, "3")
+		w.equal(require.Value(w.Desired.SetShadow(ctx, rival, x, change)).Version, "3")
 	}
-	w.equal(must(w.Commands.Get(ctx, w.owner, w.org, sent.ID)).Status, "cancelled")
+	w.equal(require.Value(w.Commands.Get(ctx, w.owner, w.org, sent.ID)).Status, "cancelled")
 	_, err := w.Commands.Get(ctx, rival, w.org, sent.ID)
 	w.refused(err, errs.NotFound, sent.ID)
 	for i, a := range []iam.Actor{rival, w.owner} {
 		commands, _, err := w.Commands.List(ctx, a, w.org, cold2, iam.Page{})
-		w.check(err)
-		w.equal([]int{len(commands), len(must(w.Manage.Log(ctx, a, mgmt.Name(device))))}, fmt.Sprint([]int{i, i}))
+		require.OK(t, err)
+		w.equal([]int{len(commands), len(require.Value(w.Manage.Log(ctx, a, mgmt.Name(device))))}, fmt.Sprint([]int{i, i}))
 	}
 }
 
@@ -472,7 +475,7 @@ func TestHandedOverMeterInADownload(t *testing.T) {
 	w.group("ann")
 	w.group("bob")
 	meter := records.DeviceName{Type: "flat", ID: "1"}
-	w.check(w.Devices.ChangeGroupDevices(t.Context(), w.owner, w.org, "ann", []records.DeviceName{meter}, nil))
+	require.OK(t, w.Devices.ChangeGroupDevices(t.Context(), w.owner, w.org, "ann", []records.DeviceName{meter}, nil))
 	w.handOver(meter, "bob", dayOf(2, 8), "ann")
 	for customer, want := range map[string]string{"ann": "9000 9310 | 9310 9380", "bob": "9380 9590 | 9590 9900"} {
 		p := barsOf("flat", Month)
@@ -494,8 +497,8 @@ func TestExchangeOnTheDayOfAHandover(t *testing.T) {
 	w.group("ann")
 	w.group("bob")
 	meter := records.DeviceName{Type: "flat", ID: "1"}
-	w.check(w.Devices.ChangeGroupDevices(t.Context(), w.owner, w.org, "ann", []records.DeviceName{meter}, nil))
-	must(w.CreateExchange(t.Context(), w.owner, w.org, MeterExchange{Source: "flat:1", Channel: "power", Time: dayOf(2, 21), OldReading: 2110}))
+	require.OK(t, w.Devices.ChangeGroupDevices(t.Context(), w.owner, w.org, "ann", []records.DeviceName{meter}, nil))
+	require.Value(w.CreateExchange(t.Context(), w.owner, w.org, MeterExchange{Source: "flat:1", Channel: "power", Time: dayOf(2, 21), OldReading: 2110}))
 	w.group("wrong")
 	w.handOver(meter, "wrong", dayOf(2, 21), "ann")
 	w.handOver(meter, "bob", dayOf(2, 21), "wrong")
@@ -518,7 +521,7 @@ func TestAverageOfASumCountsEachMeterForItsTime(t *testing.T) {
 			at := dayOf(2, 29-x.days).Add(time.Duration(hour) * time.Hour).UnixMilli()
 			readings = append(readings, tsdb.Reading{Name: tsdb.Name{Source: typ + ":1", Channel: "load"}, Time: at, Value: float64(x.kW)})
 		}
-		must(w.History.Store.Append(t.Context(), w.org, readings, nil))
+		require.Value(w.History.Store.Append(t.Context(), w.org, readings, nil))
 	}
 	p := Panel{Kind: KindSeries, Step: Month, Sources: []PanelSource{{Channel: "load", Combine: Sum}}}
 	w.near(w.during(Period{From: dayOf(2, 1), To: dayOf(3, 1)}, p).Lines[0].Points[0].Mean(), 4, "2 kW, and 8 kW for a quarter of the time")

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/notify/alert"
@@ -37,7 +38,7 @@ func TestLabelsUnitsAndNames(t *testing.T) {
 	w.record("cold-10", "t", 0, 9)
 	w.record("cold-2", "load_percent", 0, 40)
 	displays := map[string]history.Display{"t": {Label: "Temperature", Unit: "°C", Decimals: new(1)}}
-	w.check(w.History.SetTypeDisplays(ctx, w.owner, w.org, "fridge", displays))
+	require.OK(t, w.History.SetTypeDisplays(ctx, w.owner, w.org, "fridge", displays))
 	w.refused(w.History.SetTypeDisplays(ctx, w.key("viewer"), w.org, "fridge", displays), errs.Denied, "type:write")
 	w.refused(w.History.SetTypeDisplays(ctx, w.key("manager", "acme"), w.org, "fridge", displays), errs.Denied, "")
 	w.refused(w.History.SetTypeDisplays(ctx, w.owner, w.org, "freezer", displays), errs.NotFound, "freezer")
@@ -66,12 +67,12 @@ func TestPanelsSayWhatIsMissing(t *testing.T) {
 		panelOf(KindTable, PanelSource{Type: "frige"}),
 		panelOf(KindMap, PanelSource{Group: "acme"}),
 	}}
-	warnings := must(w.Warnings(t.Context(), w.owner, w.org, definition))
+	warnings := require.Value(w.Warnings(t.Context(), w.owner, w.org, definition))
 	w.equal(warnings[:3], `[panel 1: no readings of "celcius" yet panel 2: there is no device cold2 panel 3: there are no devices of type frige]`)
 	w.equal(warnings[3][:41], "panel 4: 2 of 2 devices have no valid pos")
 
 	w.record("cold-3", "mode", 0, "idle")
-	w.check(w.Devices.DeleteDevice(t.Context(), w.owner, w.org, "fridge", "cold-3"))
+	require.OK(t, w.Devices.DeleteDevice(t.Context(), w.owner, w.org, "fridge", "cold-3"))
 	notes := w.show(panelOf(KindSeries, PanelSource{Device: "fridge:cold-3", Channel: "mode"})).Notes
 	w.equal(notes, "[the device fridge:cold-3 has been deleted mode holds a text; show it as a timeline or a value]")
 }
@@ -148,7 +149,7 @@ func TestTimelineOfExpiredReadings(t *testing.T) {
 	w.record("cold-2", "state", 110, 2)
 	for _, minutes := range []int64{100, 1} { // minutes are left, then hours
 		keep := tsdb.Retention{Raw: 1, Minutes: minutes, Hours: 100, Days: 100}
-		w.check(w.History.Store.Expire(t.Context(), w.org, keep, time.Now().AddDate(0, 0, 5)))
+		require.OK(t, w.History.Store.Expire(t.Context(), w.org, keep, time.Now().AddDate(0, 0, 5)))
 		w.equal(w.states("state"), "[1[{0 200}] 3[{200 220}] 2[{220 1000}]]")
 	}
 	c := w.show(panelOf(KindTimeline, PanelSource{Device: "cold-2", Channel: "state"}))
@@ -166,7 +167,7 @@ func TestPositions(t *testing.T) {
 	w := newWorld(t)
 	for _, id := range []string{"cold-2", "cold-3"} {
 		location := mgmt.Location{Place: mgmt.Place{Latitude: 1, Longitude: 2}}
-		must(w.Manage.SetLocation(t.Context(), w.owner, mgmt.Name{Org: w.org, Type: "fridge", ID: id}, location))
+		require.Value(w.Manage.SetLocation(t.Context(), w.owner, mgmt.Name{Org: w.org, Type: "fridge", ID: id}, location))
 	}
 	for id, degrees := range map[string][2]int{"cold-2": {53, 8}, "cold-3": {0, 0}, "cold-10": {5308, 880}} {
 		w.record(id, "lat", 0, degrees[0])
@@ -182,7 +183,7 @@ func TestDashboardOfAType(t *testing.T) {
 		w.record("cold-3", channel, 0, value)
 	}
 	kinds := func(device string) (all []string) {
-		for _, p := range must(w.OpenType(ctx, w.owner, w.org, "fridge", device)).Definition.Panels {
+		for _, p := range require.Value(w.OpenType(ctx, w.owner, w.org, "fridge", device)).Definition.Panels {
 			all = append(all, fmt.Sprintf("%s:%d/%d", p.Kind, len(p.Sources), p.Width))
 		}
 		return all
@@ -192,17 +193,17 @@ func TestDashboardOfAType(t *testing.T) {
 
 	rangeAfter := func(minutes int) string {
 		w.Now = func() time.Time { return w.minute(minutes) }
-		return must(w.OpenType(ctx, w.owner, w.org, "fridge", "cold-3")).Definition.Range
+		return require.Value(w.OpenType(ctx, w.owner, w.org, "fridge", "cold-3")).Definition.Range
 	}
 	w.equal([]string{rangeAfter(10), rangeAfter(120), rangeAfter(3000)}, "[15m 6h 7d]")
 
 	own := Definition{Name: "Fridge", Type: "fridge", Panels: []Panel{panelOf(KindGauge, PanelSource{Channel: "rpm"})}}
-	must(w.Create(ctx, w.owner, w.org, own, Sharing{}))
+	require.Value(w.Create(ctx, w.owner, w.org, own, Sharing{}))
 	w.equal(len(kinds("cold-3")), "9")
-	must(w.Create(ctx, w.owner, w.org, own, everybody))
+	require.Value(w.Create(ctx, w.owner, w.org, own, everybody))
 	w.record("cold-10", "rpm", 0, 1200)
-	w.equal(w.summary(must(w.OpenType(ctx, w.owner, w.org, "fridge", "fridge:cold-3"))), "cold-3=900")
-	w.equal(w.summary(must(w.OpenType(ctx, w.owner, w.org, "fridge", "cold-10"))), "cold-10=1,200")
+	w.equal(w.summary(require.Value(w.OpenType(ctx, w.owner, w.org, "fridge", "fridge:cold-3"))), "cold-3=900")
+	w.equal(w.summary(require.Value(w.OpenType(ctx, w.owner, w.org, "fridge", "cold-10"))), "cold-10=1,200")
 }
 
 func TestLargeFleetInBulk(t *testing.T) {
@@ -237,16 +238,16 @@ func TestLargeFleetInBulk(t *testing.T) {
 	w.equal([]any{used.Sum.Total, used.Stacks[10].Name}, "[4050 500 others]")
 
 	w.group("most", ids[:505]...)
-	w.check(w.Devices.DeleteDevice(t.Context(), w.owner, w.org, "fridge", "many-509"))
+	require.OK(t, w.Devices.DeleteDevice(t.Context(), w.owner, w.org, "fridge", "many-509"))
 	id := w.share(everybody, panelOf(KindBar,
 		PanelSource{Channel: "celsius", Combine: Count},
 		PanelSource{Channel: "celsius", Combine: Top, Limit: 2},
 		PanelSource{Channel: "celsius", Combine: Bottom, Limit: 1, Where: `id != "many-0"`},
 		PanelSource{Channel: "celsius", Combine: Max, Group: "most", Where: `id != "many-504"`},
 		PanelSource{Channel: "celsius", Where: `id = "many-507"`}))
-	w.equal(w.summary(must(w.Open(t.Context(), w.owner, w.org, id, ""))),
+	w.equal(w.summary(require.Value(w.Open(t.Context(), w.owner, w.org, id, ""))),
 		"Count of 509=509 many-508=508 °C many-507=507 °C many-1=1 °C Highest of 504=503 °C many-507=507 °C")
-	w.equal(w.summary(must(w.Open(t.Context(), w.key("viewer", "most"), w.org, id, ""))),
+	w.equal(w.summary(require.Value(w.Open(t.Context(), w.key("viewer", "most"), w.org, id, ""))),
 		"Count of 505=505 many-504=504 °C many-503=503 °C many-1=1 °C Highest of 504=503 °C")
 }
 
@@ -265,15 +266,15 @@ func TestRefusedSources(t *testing.T) {
 func TestAlarmRulesColourTheDashboardOfAType(t *testing.T) {
 	w, ctx := newWorld(t), t.Context()
 	w.busyFleet()
-	must(w.Alarms.Create(ctx, w.owner, w.org, alarm.Rule{Name: "Frost", Channel: "celsius", Group: "acme", Below: new(2.2), Severity: alert.Low}))
+	require.Value(w.Alarms.Create(ctx, w.owner, w.org, alarm.Rule{Name: "Frost", Channel: "celsius", Group: "acme", Below: new(2.2), Severity: alert.Low}))
 	valueOf := func(device string) string {
-		value := must(must(w.OpenType(ctx, w.owner, w.org, "fridge", device)).Latest(ctx))[0]
+		value := require.Value(require.Value(w.OpenType(ctx, w.owner, w.org, "fridge", device)).Latest(ctx))[0]
 		return fmt.Sprint(len(value.Thresholds), " ", value.Lines[0].Level)
 	}
 	w.equal([]string{valueOf("cold-2"), valueOf("cold-3")}, "[2 warning 1 critical]")
 
 	// A copy is for the whole type, and must not carry one group's limit to the others.
-	copied := must(must(w.OpenType(ctx, w.owner, w.org, "fridge", "cold-2")).Portable(ctx))
+	copied := require.Value(require.Value(w.OpenType(ctx, w.owner, w.org, "fridge", "cold-2")).Portable(ctx))
 	w.equal(len(copied.Panels[0].Thresholds), "1")
 }
 
@@ -281,9 +282,9 @@ func TestCounterIsNotAveraged(t *testing.T) {
 	w := newWorld(t)
 	w.record("cold-2", "kwh", 0, 1000, 1001, 1002, 0, 1)
 	counter := map[string]history.Display{"kwh": {Meaning: &reading.Meaning{Kind: reading.KindCounter}}}
-	w.check(w.History.SetTypeDisplays(t.Context(), w.owner, w.org, "fridge", counter))
+	require.OK(t, w.History.SetTypeDisplays(t.Context(), w.owner, w.org, "fridge", counter))
 	panel := panelOf(KindSeries, PanelSource{Type: "fridge", Channel: "kwh"})
-	v := must(w.Preview(t.Context(), w.owner, w.org, Definition{Name: "Test", Panels: []Panel{panel}}, ""))
-	got := means(must(v.Load(t.Context(), Period{From: w.minute(-50_000), To: w.minute(500)}))[0].Lines[0])
+	v := require.Value(w.Preview(t.Context(), w.owner, w.org, Definition{Name: "Test", Panels: []Panel{panel}}, ""))
+	got := means(require.Value(v.Load(t.Context(), Period{From: w.minute(-50_000), To: w.minute(500)}))[0].Lines[0])
 	w.equal(got[len(got)-1], "1")
 }

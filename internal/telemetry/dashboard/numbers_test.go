@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
@@ -15,17 +16,17 @@ import (
 // meter creates the device TYPE:1, whose channel power has a unit and a reading each minute. NaN is no reading.
 func (w *world) meter(typ, unit string, values ...float64) {
 	ctx := w.t.Context()
-	must(w.Devices.CreateDeviceType(ctx, w.owner, records.DeviceType{Org: w.org, ID: typ}))
+	require.Value(w.Devices.CreateDeviceType(ctx, w.owner, records.DeviceType{Org: w.org, ID: typ}))
 	_, _, err := w.Devices.CreateDevice(ctx, w.owner, records.Device{Org: w.org, Type: typ, ID: "1"})
-	w.check(err)
-	w.check(w.History.SetTypeDisplays(ctx, w.owner, w.org, typ, map[string]history.Display{"power": {Unit: unit}}))
+	require.OK(w.t, err)
+	require.OK(w.t, w.History.SetTypeDisplays(ctx, w.owner, w.org, typ, map[string]history.Display{"power": {Unit: unit}}))
 	var readings []tsdb.Reading
 	for i, v := range values {
 		if !math.IsNaN(v) {
 			readings = append(readings, tsdb.Reading{Name: tsdb.Name{Source: typ + ":1", Channel: "power"}, Time: w.minute(i).UnixMilli(), Value: v})
 		}
 	}
-	must(w.History.Store.Append(ctx, w.org, readings, nil))
+	require.Value(w.History.Store.Append(ctx, w.org, readings, nil))
 }
 
 func power(kind, combine string) Panel {
@@ -58,7 +59,7 @@ func TestKnownUnitsAreConverted(t *testing.T) {
 
 	inWatts := power(KindValue, Sum)
 	inWatts.Unit = "W"
-	both := must(w.Preview(t.Context(), w.owner, w.org, Definition{Name: "Both", Panels: []Panel{inWatts, power(KindValue, Max)}}, ""))
+	both := require.Value(w.Preview(t.Context(), w.owner, w.org, Definition{Name: "Both", Panels: []Panel{inWatts, power(KindValue, Max)}}, ""))
 	w.equal(w.summary(both), "Sum of 2=10,900 W | Highest of 2=10 kW")
 }
 
@@ -66,7 +67,7 @@ func TestUnitsFromEventsAreConverted(t *testing.T) {
 	w := newWorld(t)
 	w.record("cold-10", "celsius", 0, 12)
 	w.record("cold-2", "celsius", 0, 41)
-	w.check(w.DB.Update(store.ForOrg(t.Context(), string(w.org)), func(tx *store.Tx) error {
+	require.OK(t, w.DB.Update(store.ForOrg(t.Context(), string(w.org)), func(tx *store.Tx) error {
 		return store.Exec(t.Context(), tx, `INSERT INTO channel_unit (org, source, channel, unit) VALUES ($1, 'fridge:cold-2', 'celsius', '°F')`, w.org)
 	}))
 	c := w.show(panelOf(KindSeries, PanelSource{Channel: "celsius", Combine: Mean}))
@@ -101,8 +102,8 @@ func TestAveragesHideNoBreach(t *testing.T) {
 	w.record("cold-10", "celsius", 0, 3, 4, 5)
 	month := func(source PanelSource) Content {
 		p := Panel{Kind: KindSeries, Sources: []PanelSource{source}, Thresholds: []Threshold{{Above: new(2.0), Below: new(8.0), Level: Good}}}
-		v := must(w.Preview(t.Context(), w.owner, w.org, Definition{Name: "Test", Panels: []Panel{p}}, ""))
-		return must(v.Load(t.Context(), Period{From: w.minute(-43_000), To: w.minute(200)}))[0]
+		v := require.Value(w.Preview(t.Context(), w.owner, w.org, Definition{Name: "Test", Panels: []Panel{p}}, ""))
+		return require.Value(v.Load(t.Context(), Period{From: w.minute(-43_000), To: w.minute(200)}))[0]
 	}
 	c := month(allFridges)
 	w.equal([]any{means(c.Lines[0]), means(c.Lines[1]), means(c.Lines[2])}, "[[15] [-1] [4]]")
@@ -114,7 +115,7 @@ func TestAveragesHideNoBreach(t *testing.T) {
 	w.equal([]any{means(c.Lines[0])[0], c.PastNotes}, "[10 []]")
 
 	state := map[string]history.Display{"celsius": {Meaning: &reading.Meaning{Kind: reading.KindState}}}
-	w.check(w.History.SetTypeDisplays(t.Context(), w.owner, w.org, "fridge", state))
+	require.OK(t, w.History.SetTypeDisplays(t.Context(), w.owner, w.org, "fridge", state))
 	c = month(allFridges)
 	w.equal([]any{means(c.Lines[0]), means(c.Lines[2]), c.Caption()[:11]}, "[[15] [5] last values]")
 }

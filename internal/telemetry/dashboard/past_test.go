@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/csvsheet"
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -40,7 +41,7 @@ func TestValuesSentOnChangeAreSteps(t *testing.T) {
 	w.record("cold-2", "target", -200_000, 16.5)
 	w.record("cold-2", "target", 300, 24)
 	w.record("cold-3", "target", -200_000, 20)
-	w.check(w.History.Store.Expire(t.Context(), w.org, tsdb.Retention{Raw: 7, Minutes: 30, Hours: 900, Days: 900}, time.Now()))
+	require.OK(t, w.History.Store.Expire(t.Context(), w.org, tsdb.Retention{Raw: 7, Minutes: 30, Hours: 900, Days: 900}, time.Now()))
 	each := panelOf(KindSeries, PanelSource{Channel: "target"})
 	c := w.show(each)
 	line := c.Lines[0]
@@ -112,9 +113,9 @@ func TestTrack(t *testing.T) {
 func (w *world) sheet(v *View) [][]string {
 	var file bytes.Buffer
 	out := csvsheet.NewWriter(&file, csvsheet.Format{})
-	w.check(v.WriteSheet(w.t.Context(), v.Definition.Panels[0], Period{From: w.start, To: w.minute(500)}, out))
-	w.check(out.Flush())
-	return must(csv.NewReader(&file).ReadAll())
+	require.OK(w.t, v.WriteSheet(w.t.Context(), v.Definition.Panels[0], Period{From: w.start, To: w.minute(500)}, out))
+	require.OK(w.t, out.Flush())
+	return require.Value(csv.NewReader(&file).ReadAll())
 }
 
 func TestEveryPanelHasADownload(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/zones"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
@@ -22,21 +23,21 @@ func (w *world) reports(typ string, samples []sample) {
 	for i, s := range samples {
 		readings[i] = tsdb.Reading{Name: tsdb.Name{Source: typ + ":1", Channel: "power"}, Time: s.at, Value: s.value}
 	}
-	must(w.History.Store.Append(w.t.Context(), w.org, readings, nil))
+	require.Value(w.History.Store.Append(w.t.Context(), w.org, readings, nil))
 }
 
 // state has a type state how often it reports a channel.
 func (w *world) state(typ, channel, unit, reports string) {
 	displays := map[string]history.Display{channel: {Unit: unit, Meaning: &reading.Meaning{Reports: reports}}}
-	w.check(w.History.SetTypeDisplays(w.t.Context(), w.owner, w.org, typ, displays))
+	require.OK(w.t, w.History.SetTypeDisplays(w.t.Context(), w.owner, w.org, typ, displays))
 }
 
 func (w *world) preview(p Panel) *View {
-	return must(w.Preview(w.t.Context(), w.owner, w.org, Definition{Name: "Test", Panels: []Panel{p}}, ""))
+	return require.Value(w.Preview(w.t.Context(), w.owner, w.org, Definition{Name: "Test", Panels: []Panel{p}}, ""))
 }
 
 func (w *world) during(period Period, p Panel) Content {
-	return must(w.preview(p).Load(w.t.Context(), period))[0]
+	return require.Value(w.preview(p).Load(w.t.Context(), period))[0]
 }
 
 func (w *world) near(got, want float64, what ...any) {
@@ -90,7 +91,7 @@ func (w *world) randomPowerFleet(random *rand.Rand) (fleet []modelDevice) {
 		w.reports(typ, sent)
 		if i == 5 && random.IntN(2) == 0 {
 			w.state(typ, "power", unit, reading.OnChange)
-			w.check(w.History.Store.Flush(w.t.Context(), w.org))
+			require.OK(w.t, w.History.Store.Flush(w.t.Context(), w.org))
 			d.every = 0
 		}
 		fleet = append(fleet, d)
@@ -173,7 +174,7 @@ func totalAt(fleet []modelDevice, at int64) (total float64) {
 
 func TestConsumptionAgainstAReference(t *testing.T) {
 	for seed, name := range []string{"Europe/Berlin", "Asia/Kolkata", "America/New_York"} {
-		w, zone := newWorld(t), must(zones.Load(name))
+		w, zone := newWorld(t), require.Value(zones.Load(name))
 		period := Period{From: time.Date(2025, 10, 24, 0, 0, 0, 0, zone), To: time.Date(2025, 11, 4, 0, 0, 0, 0, zone)}
 		fleet := w.randomMeters(rand.New(rand.NewPCG(70, uint64(seed))), period)
 		check := func(step string, next func(time.Time) time.Time) {
@@ -189,12 +190,12 @@ func TestConsumptionAgainstAReference(t *testing.T) {
 		for range 2 {
 			check(Hour, func(at time.Time) time.Time { return at.Add(time.Hour) })
 			check(Day, func(at time.Time) time.Time { return at.AddDate(0, 0, 1) })
-			w.check(w.History.Store.Expire(t.Context(), w.org, tsdb.Retention{Raw: 4, Minutes: 90, Hours: 90, Days: 90}, period.To))
+			require.OK(t, w.History.Store.Expire(t.Context(), w.org, tsdb.Retention{Raw: 4, Minutes: 90, Hours: 90, Days: 90}, period.To))
 		}
 		// Hours and days no longer have each reading, so these very faulty meters are estimated.
 		for i, hours := range []int64{900, 1} {
 			tolerance := []float64{0.01, 0.1}[i]
-			w.check(w.History.Store.Expire(t.Context(), w.org, tsdb.Retention{Raw: 1, Minutes: 1, Hours: hours, Days: 900}, period.To))
+			require.OK(t, w.History.Store.Expire(t.Context(), w.org, tsdb.Retention{Raw: 1, Minutes: 1, Hours: hours, Days: 900}, period.To))
 			p := power(KindConsumption, Sum)
 			p.Unit = "kWh"
 			c, want := w.during(period, p), totalAt(fleet, period.To.UnixMilli())-totalAt(fleet, period.From.UnixMilli())

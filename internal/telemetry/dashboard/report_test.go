@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
@@ -27,13 +28,13 @@ func TestReportFigures(t *testing.T) {
 	w.record("cold-3", "level", 60, 7.5)
 	w.record("cold-2", "door", 60, "open", "shut")
 	level := PanelSource{Device: "cold-2", Channel: "level"}
-	d := must(w.Create(t.Context(), w.owner, w.org, Definition{Name: "Cold", Panels: []Panel{
+	d := require.Value(w.Create(t.Context(), w.owner, w.org, Definition{Name: "Cold", Panels: []Panel{
 		{Kind: KindTable, Sources: []PanelSource{level, {Device: "cold-2", Channel: "door"}}},
 		{Kind: KindSeries, Step: Month, PerStep: Sum, Sources: []PanelSource{level}},
 		{Kind: KindBar, Sources: []PanelSource{{Channel: "level", Combine: Top, Limit: 1}}},
 		{Kind: KindAlarms},
 	}}, Sharing{Audience: Org}))
-	report := must(w.Report(t.Context(), w.owner, w.org, ReportRequest{Dashboard: d.ID, Unit: Day, Before: w.start.Add(oneDay), DecimalComma: true}))
+	report := require.Value(w.Report(t.Context(), w.owner, w.org, ReportRequest{Dashboard: d.ID, Unit: Day, Before: w.start.Add(oneDay), DecimalComma: true}))
 	var values []string
 	for _, part := range report.Parts {
 		for _, figure := range part.Figures {
@@ -49,17 +50,17 @@ func (w *world) fridges(n int) {
 	const q = `WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < $2)
 		INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at)
 		SELECT $1, 'fridge', 'n' || i, 'n' || i, 'Device', $3, 1, 1 FROM n`
-	w.check(w.DB.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, q, w.org, n, []byte{0}) }))
+	require.OK(w.t, w.DB.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, q, w.org, n, []byte{0}) }))
 }
 
 // daily returns the report of a dashboard for the day that begins at w.start.
 func (w *world) daily(dashboard string) Report {
-	return must(w.Report(w.t.Context(), w.owner, w.org, ReportRequest{Dashboard: dashboard, Unit: Day, Before: w.start.Add(oneDay)}))
+	return require.Value(w.Report(w.t.Context(), w.owner, w.org, ReportRequest{Dashboard: dashboard, Unit: Day, Before: w.start.Add(oneDay)}))
 }
 
 // rowsOf returns the rows of a file without its headings.
 func rowsOf(file []byte) [][]string {
-	return must(csv.NewReader(bytes.NewReader(file)).ReadAll())[1:]
+	return require.Value(csv.NewReader(bytes.NewReader(file)).ReadAll())[1:]
 }
 
 func figureNames(part ReportPart) (names []string) {
@@ -75,7 +76,7 @@ func TestReportHasEveryDevice(t *testing.T) {
 	const fleet = 1100
 	w := newWorld(t)
 	w.fridges(fleet)
-	zone := must(time.LoadLocation("Asia/Kolkata"))
+	zone := require.Value(time.LoadLocation("Asia/Kolkata"))
 	w.start = startOf(Day, w.start.In(zone), -1)
 	random := rand.New(rand.NewPCG(1, 110))
 	var readings []tsdb.Reading
@@ -108,7 +109,7 @@ func TestReportHasEveryDevice(t *testing.T) {
 		extremes[id] = fmt.Sprint([]any{low, w.minute(lowAt).Format(time.DateTime), high, w.minute(highAt).Format(time.DateTime)})
 		sums[id], used[id] = fmt.Sprint("sum ", sum), fmt.Sprint(i)
 	}
-	must(w.History.Store.Append(t.Context(), w.org, readings, nil))
+	require.Value(w.History.Store.Append(t.Context(), w.org, readings, nil))
 	level := PanelSource{Type: "fridge", Channel: "level"}
 	id := w.share(everybody,
 		panelOf(KindTable, level),
@@ -169,8 +170,10 @@ func TestReportPutsTheWorstFirst(t *testing.T) {
 		Panel{Kind: KindGauge, Unit: "°F", Sources: []PanelSource{allFridges}, Thresholds: []Threshold{{Above: new(10.0), Level: Warning}}})
 	w.equal(figureNames(w.daily(id).Parts[0]), "[n5 n6 n7 n4 n1 n2 n3 n8]")
 
-	must(w.History.Configure(t.Context(), w.owner, w.org, history.Change{Enabled: new(true)}))
-	must(w.Alarms.Create(t.Context(), w.owner, w.org, alarm.Rule{Name: "Range", Group: "medicine", Channel: "celsius", Below: new(-25.0), Above: new(-19.0)}))
+	require.Value(w.History.Configure(t.Context(), w.owner, w.org, history.Change{Enabled: new(true)}))
+	require.Value(w.Alarms.Create(t.Context(), w.owner, w.org, alarm.Rule{
+		Name: "Range", Group: "medicine", Channel: "celsius", Below: new(-25.0), Above: new(-19.0),
+	}))
 	parts := w.daily(id).Parts
 	w.equal(figureNames(parts[0]), "[n4 n7 n5 n6 n1 n2 n3 n8]")
 	w.equal(parts[0].Figures[7].Value, noReadings)
@@ -199,8 +202,8 @@ func TestReportPeriodFollowsTheClocks(t *testing.T) {
 		"America/New_York": {"2035-11-05 00:00", "11-02 00:00-04 11-05 00:00-05"},
 		"America/Havana":   {"2027-03-17 06:00", "03-14 01:00-04 03-17 00:00-04"},
 	} {
-		location := must(time.LoadLocation(zone))
-		before := must(time.ParseInLocation("2006-01-02 15:04", c.before, location))
+		location := require.Value(time.LoadLocation(zone))
+		before := require.Value(time.ParseInLocation("2006-01-02 15:04", c.before, location))
 		p := ReportRequest{Unit: Day, Days: 3, Before: before}.period(location)
 		if got := p.From.Format("01-02 15:04-07 ") + p.To.Format("01-02 15:04-07"); got != c.want {
 			t.Errorf("%s: got %s, want %s", zone, got, c.want)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/device/inventory"
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -30,7 +31,7 @@ func checkWatches(t *testing.T, recorded func(*watches, auth.OrgID, []tsdb.Readi
 	watchOf := func(kind string) *Watch {
 		id := w.share(everybody, panelOf(kind, PanelSource{Group: "acme", Channel: "celsius"}))
 		watch := w.Watch(w.org)
-		w.check(watch.Narrow(ctx, must(w.Open(ctx, w.owner, w.org, id, ""))))
+		require.OK(t, watch.Narrow(ctx, require.Value(w.Open(ctx, w.owner, w.org, id, ""))))
 		return watch
 	}
 	plot, table, access := watchOf(KindSeries), watchOf(KindTable), w.WatchAccess(w.org)
@@ -44,7 +45,7 @@ func checkWatches(t *testing.T, recorded func(*watches, auth.OrgID, []tsdb.Readi
 	}
 	connect := func(source string) {
 		w.Inventory.Presence.Note(presence.Event{Who: auth.Principal{Org: w.org, Kind: auth.Device, ID: source}, Connected: true})
-		w.check(w.Inventory.Presence.Write(ctx))
+		require.OK(t, w.Inventory.Presence.Write(ctx))
 	}
 
 	record(w.org, "fridge:cold-3", "celsius")
@@ -60,7 +61,7 @@ func checkWatches(t *testing.T, recorded func(*watches, auth.OrgID, []tsdb.Readi
 	woken(0, NewStates, 0)
 	w.fridge("new")
 	woken(NewStates, NewStates, 0)
-	w.check(w.Devices.ChangeGroupDevices(ctx, w.owner, w.org, "acme", []records.DeviceName{{Type: "fridge", ID: "new"}}, nil))
+	require.OK(t, w.Devices.ChangeGroupDevices(ctx, w.owner, w.org, "acme", []records.DeviceName{{Type: "fridge", ID: "new"}}, nil))
 	woken(NewSettings, NewSettings, NewSettings)
 
 	table.AddLoaded([]Content{{Rows: []Row{{Device: &inventory.Row{Device: records.Device{Gateway: "fridge:cold-3"}}}}}})
@@ -75,9 +76,9 @@ func checkWatches(t *testing.T, recorded func(*watches, auth.OrgID, []tsdb.Readi
 	record(w.org, "meter:1", "kw")
 	woken(NewReadings, 0, 0)
 
-	alarms := must(w.Preview(ctx, w.owner, w.org, Definition{Name: "Alarms", Panels: []Panel{{Kind: KindAlarms}}}, ""))
+	alarms := require.Value(w.Preview(ctx, w.owner, w.org, Definition{Name: "Alarms", Panels: []Panel{{Kind: KindAlarms}}}, ""))
 	table.AddLoaded([]Content{{Alarms: []alarm.Detail{{Alarm: alarm.Alarm{Source: "pump:1"}}}}})
-	w.check(table.Narrow(ctx, alarms))
+	require.OK(t, table.Narrow(ctx, alarms))
 	woken(0, NewStates, 0)
 	record(w.org, "pump:1", "bar")
 	woken(0, NewReadings, 0)
@@ -91,7 +92,9 @@ func checkWatches(t *testing.T, recorded func(*watches, auth.OrgID, []tsdb.Readi
 func TestRightsTellViewersApart(t *testing.T) {
 	w := newWorld(t)
 	id := w.share(everybody)
-	rights := func(a iam.Actor) string { return must(must(w.Open(t.Context(), a, w.org, id, "")).Rights(t.Context())) }
+	rights := func(a iam.Actor) string {
+		return require.Value(require.Value(w.Open(t.Context(), a, w.org, id, "")).Rights(t.Context()))
+	}
 	acme := rights(w.key("viewer", "acme"))
 	w.equal(rights(w.key("viewer", "acme")), acme)
 	for _, other := range []iam.Actor{w.key("viewer", "rival"), w.key("viewer", "acme", "rival"), w.key("viewer"), w.key("manager", "acme")} {
@@ -101,7 +104,7 @@ func TestRightsTellViewersApart(t *testing.T) {
 
 func TestEmbeddingSites(t *testing.T) {
 	w := &world{t: t}
-	w.equal(must(parseEmbed("HTTPS://A.example:443/, https://a.example\nhttps://b:8443")), "https://a.example https://b:8443")
+	w.equal(require.Value(parseEmbed("HTTPS://A.example:443/, https://a.example\nhttps://b:8443")), "https://a.example https://b:8443")
 	for _, bad := range []string{
 		"*", "'self'", "https:", "a.example", "http://a.example", "https://*.example", "https://a.example/page", "https://a.example?x",
 		"https://a.example;sandbox", "https://me@a.example", "https://a.example:*", "https://a.example:0", "https://a.example:65536",

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/device/command"
 	"github.com/keepmq/keepmq/internal/device/desired"
@@ -42,24 +43,17 @@ type world struct {
 	start    time.Time // a full hour, a day ago
 }
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 func newWorld(t *testing.T) *world {
 	ctx := t.Context()
 	base := registrytest.New(t)
 	db, log, ring := base.DB, base.Log, base.Ring
 	r := base.Registry
-	first := must(r.Bootstrap(ctx))
+	first := require.Value(r.Bootstrap(ctx))
 	w := &world{t: t, registry: r, org: first.Org.ID, start: time.Now().Add(-24 * time.Hour).Truncate(time.Hour)}
 	w.owner = iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: first.Administrator.ID}, Admin: true}
 	sealer := func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }
-	readings := must(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: sealer}))
-	t.Cleanup(func() { w.check(readings.Close()) })
+	readings := require.Value(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: sealer}))
+	t.Cleanup(func() { require.OK(t, readings.Close()) })
 	alerts := alert.New(alert.Config{DB: db, Ring: ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Log: log})
 	e := remotetest.Open(t)
 	h := history.New(history.Config{DB: db, Access: r.Access, Devices: r.Devices, Engine: e, Store: readings, Alerts: alerts, Log: log})
@@ -77,20 +71,13 @@ func newWorld(t *testing.T) *world {
 		Now:       func() time.Time { return time.Now().Add(w.ahead) },
 	})
 	w.summaryTime = time.Hour // a test that wants the deadline sets it; a busy machine must not
-	must(r.Devices.CreateDeviceType(ctx, w.owner, records.DeviceType{Org: w.org, ID: "fridge"}))
+	require.Value(r.Devices.CreateDeviceType(ctx, w.owner, records.DeviceType{Org: w.org, ID: "fridge"}))
 	for _, id := range []string{"cold-2", "cold-10", "cold-3"} {
 		w.fridge(id)
 	}
 	w.group("acme", "cold-2", "cold-10")
 	w.group("rival", "cold-3")
 	return w
-}
-
-func (w *world) check(err error) {
-	w.t.Helper()
-	if err != nil {
-		w.t.Fatal(err)
-	}
 }
 
 // refused checks that err has a code, and says something.
@@ -110,13 +97,13 @@ func (w *world) equal(got any, want string) {
 
 func (w *world) fridge(id string) {
 	_, _, err := w.Devices.CreateDevice(w.t.Context(), w.owner, records.Device{Org: w.org, Type: "fridge", ID: id})
-	w.check(err)
+	require.OK(w.t, err)
 }
 
 func (w *world) group(id string, fridges ...string) {
-	must(w.Devices.CreateGroup(w.t.Context(), w.owner, records.Group{Org: w.org, ID: id}))
+	require.Value(w.Devices.CreateGroup(w.t.Context(), w.owner, records.Group{Org: w.org, ID: id}))
 	for _, fridge := range fridges {
-		w.check(w.Devices.ChangeGroupDevices(w.t.Context(), w.owner, w.org, id, []records.DeviceName{{Type: "fridge", ID: fridge}}, nil))
+		require.OK(w.t, w.Devices.ChangeGroupDevices(w.t.Context(), w.owner, w.org, id, []records.DeviceName{{Type: "fridge", ID: fridge}}, nil))
 	}
 }
 
@@ -124,7 +111,7 @@ func (w *world) group(id string, fridges ...string) {
 func (w *world) key(role string, groups ...string) iam.Actor {
 	app := records.Application{Org: w.org, Role: role, Limited: groups != nil, Groups: groups}
 	app, _, err := w.registry.Applications.CreateApplication(w.t.Context(), w.owner, app)
-	w.check(err)
+	require.OK(w.t, err)
 	return iam.Actor{Principal: app.Principal()}
 }
 
@@ -145,20 +132,20 @@ func (w *world) record(fridge, channel string, minute int, values ...any) {
 		}
 		readings = append(readings, r)
 	}
-	must(w.History.Store.Append(w.t.Context(), w.org, readings, nil))
+	require.Value(w.History.Store.Append(w.t.Context(), w.org, readings, nil))
 }
 
 func (w *world) minute(n int) time.Time { return w.start.Add(time.Duration(n) * time.Minute) }
 
 // show returns what one panel shows to the owner, for the 500 minutes after the start.
 func (w *world) show(p Panel) Content {
-	v := must(w.Preview(w.t.Context(), w.owner, w.org, Definition{Name: "Test", Panels: []Panel{p}}, ""))
-	return must(v.Load(w.t.Context(), Period{From: w.start, To: w.minute(500)}))[0]
+	v := require.Value(w.Preview(w.t.Context(), w.owner, w.org, Definition{Name: "Test", Panels: []Panel{p}}, ""))
+	return require.Value(v.Load(w.t.Context(), Period{From: w.start, To: w.minute(500)}))[0]
 }
 
 // share stores a dashboard of the owner's.
 func (w *world) share(sharing Sharing, panels ...Panel) string {
-	return must(w.Create(w.t.Context(), w.owner, w.org, Definition{Name: "Cold chain", Panels: panels}, sharing)).ID
+	return require.Value(w.Create(w.t.Context(), w.owner, w.org, Definition{Name: "Cold chain", Panels: panels}, sharing)).ID
 }
 
 func panelOf(kind string, sources ...PanelSource) Panel { return Panel{Kind: kind, Sources: sources} }
@@ -171,7 +158,7 @@ var (
 // summary returns the latest values, devices and alarms of a view, panel by panel.
 func (w *world) summary(v *View) string {
 	var panels []string
-	for _, c := range must(v.Latest(w.t.Context())) {
+	for _, c := range require.Value(v.Latest(w.t.Context())) {
 		var parts []string
 		for _, line := range c.Lines {
 			parts = append(parts, line.Origin+"="+line.Display.Text(*line.Last))
@@ -190,16 +177,17 @@ func (w *world) summary(v *View) string {
 // busyFleet gives each fridge a reading, a place and an alarm, and returns panels about all of that.
 func (w *world) busyFleet() []Panel {
 	ctx := w.t.Context()
-	must(w.History.Configure(ctx, w.owner, w.org, history.Change{Enabled: new(true)}))
+	require.Value(w.History.Configure(ctx, w.owner, w.org, history.Change{Enabled: new(true)}))
 	remotetest.Run(w.t, w.History.Run)
-	must(w.Alarms.Create(ctx, w.owner, w.org, alarm.Rule{Name: "Warm", Channel: "celsius", Above: new(2.5)}))
+	require.Value(w.Alarms.Create(ctx, w.owner, w.org, alarm.Rule{Name: "Warm", Channel: "celsius", Above: new(2.5)}))
 	for id, celsius := range map[string]float64{"cold-2": 2, "cold-10": 10, "cold-3": 3} {
 		now := time.Now().UnixMilli()
 		readings := []tsdb.Reading{{Name: tsdb.Name{Source: "fridge:" + id, Channel: "celsius"}, Time: now, Arrived: now, Value: celsius}}
-		w.check(w.Alarms.Observe(ctx, w.org, readings))
-		must(w.History.Store.Append(ctx, w.org, readings, nil))
+		require.OK(w.t, w.Alarms.Observe(ctx, w.org, readings))
+		require.Value(w.History.Store.Append(ctx, w.org, readings, nil))
 		w.Alarms.Stored(w.org, nil)
-		must(w.Manage.SetLocation(ctx, w.owner, mgmt.Name{Org: w.org, Type: "fridge", ID: id}, mgmt.Location{Place: mgmt.Place{Latitude: 53, Longitude: 8}}))
+		require.Value(w.Manage.SetLocation(ctx, w.owner, mgmt.Name{Org: w.org, Type: "fridge", ID: id},
+			mgmt.Location{Place: mgmt.Place{Latitude: 53, Longitude: 8}}))
 	}
 	return []Panel{
 		panelOf(KindBar, allFridges),

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -166,9 +167,7 @@ func FuzzFormula(f *testing.F) {
 // A meter of 3 kW sends no time, and its readings wait through an outage.
 func TestQueuedReadings(t *testing.T) {
 	p, err := Compile(meaningsOf(power))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	for _, pace := range []int64{0, 10, 2000} {
 		var e Evaluator
 		d, values := Device{Latest: make([]Sample, len(p.Channels))}, 0

@@ -3,6 +3,7 @@ package formula
 import (
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
@@ -17,9 +18,7 @@ func TestIsTotal(t *testing.T) {
 		`kwh >= $previous(kwh) ? (kwh - $previous(kwh)) * 3600 / $since(kwh) : 0`: false,
 	} {
 		p, err := CompileOne(reading.Meanings{"x": {Formula: &reading.Formula{Text: text}}}, "x")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		if p.IsTotal() != want {
 			t.Errorf("%s: want %v", text, want)
 		}

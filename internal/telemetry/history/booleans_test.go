@@ -3,6 +3,8 @@ package history
 import (
 	"slices"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestBooleansAreShownAsSent(t *testing.T) {
@@ -11,16 +13,16 @@ func TestBooleansAreShownAsSent(t *testing.T) {
 	h.mapMeters()
 	h.publish("site/m1", 1, `{"count":1,"labelled":true,"open":true,"running":false}`)
 	h.finish()
-	h.check(h.SetTypeDisplays(ctx, administrator, recordedOrg, "meter", map[string]Display{"labelled": {States: map[string]string{"1": "on"}}}))
+	require.OK(t, h.SetTypeDisplays(ctx, administrator, recordedOrg, "meter", map[string]Display{"labelled": {States: map[string]string{"1": "on"}}}))
 	reader := h.readerOfAll()
 	channels, err := reader.Channels(ctx, "meter:m1")
-	h.check(err)
+	require.OK(t, err)
 	displays, err := reader.Displays(ctx, channels...)
-	h.check(err)
+	require.OK(t, err)
 	var shown []string
 	for _, c := range channels {
 		last, err := c.Last(ctx)
-		h.check(err)
+		require.OK(t, err)
 		shown = append(shown, displays[c.Name].Text(*last))
 	}
 	if !slices.Equal(shown, []string{"1", "on", "true", "false"}) {

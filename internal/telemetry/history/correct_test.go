@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
@@ -27,10 +28,10 @@ func (h meters) load(how OnConflict, values map[int64]float64) (map[reading.Outc
 	}
 	scope := ImportScope{Readings: int64(len(rows)), First: time.UnixMilli(times[0]), Last: time.UnixMilli(times[len(times)-1]), OnConflict: how}
 	id, _, err := h.StartImport(ctx, h.root, recordedOrg, scope)
-	h.check(err)
+	require.OK(h.t, err)
 	batch, _ := reading.FormatBatch(rows, 1<<20)
 	outcomes, err := h.ImportBatch(ctx, h.root, recordedOrg, id, batch)
-	h.check(err)
+	require.OK(h.t, err)
 	counts := map[reading.Outcome]int{}
 	for _, outcome := range outcomes {
 		counts[outcome]++
@@ -43,7 +44,7 @@ func (h meters) deletePeriod(from, to int64) (int64, string) {
 	h.t.Helper()
 	ctx, warnings := warning.Collect(h.t.Context())
 	n, err := h.DeletePeriod(ctx, h.root, recordedOrg, PeriodDeletion{Source: "a", Channel: "n", Since: time.UnixMilli(from), Until: time.UnixMilli(to)})
-	h.check(err)
+	require.OK(h.t, err)
 	return n, warnings.String()
 }
 
@@ -62,7 +63,7 @@ func (h meters) wantDays(values map[int64]float64) {
 		}
 		return err
 	})
-	h.check(err)
+	require.OK(h.t, err)
 	if !maps.Equal(got, want) {
 		h.t.Fatalf("count, sum and maximum by day are\n%v, want\n%v", got, want)
 	}
@@ -140,7 +141,7 @@ func TestCorrectionsOfExpiredReadings(t *testing.T) {
 	for _, daysAgo := range []int64{15, 25, 35} { // by minute, hour and day
 		h := newMeters(t)
 		expire := func() {
-			h.check(h.Store.Expire(t.Context(), recordedOrg, tsdb.Retention{Raw: 10, Minutes: 20, Hours: 30, Days: 40}, time.Now()))
+			require.OK(t, h.Store.Expire(t.Context(), recordedOrg, tsdb.Retention{Raw: 10, Minutes: 20, Hours: 30, Days: 40}, time.Now()))
 		}
 		start, wrong := quarterHours(daysAgo, 2)
 		_, right := quarterHours(daysAgo, 2.5)
@@ -198,7 +199,7 @@ func TestUnitStaysWithItsReadings(t *testing.T) {
 	check := func(said, want string, value float64, marks int) {
 		t.Helper()
 		changes, err := readUnitChanges(iam.ForOrg(t.Context(), recordedOrg), h.DB, recordedOrg, `channel = $2`, "n")
-		h.check(err)
+		require.OK(t, err)
 		if !strings.Contains(said, want) || len(changes) != marks {
 			t.Fatalf("%d marks after %q, want %d after %q", len(changes), said, marks, want)
 		}
@@ -212,7 +213,7 @@ func TestUnitStaysWithItsReadings(t *testing.T) {
 		_, values := quarterHours(daysAgo, 500)
 		h.load(KeepStored, values)
 	}
-	h.check(h.Store.Expire(t.Context(), recordedOrg, tsdb.Retention{Raw: 10, Minutes: 20, Hours: 30, Days: 40}, time.Now()))
+	require.OK(t, h.Store.Expire(t.Context(), recordedOrg, tsdb.Retention{Raw: 10, Minutes: 20, Hours: 30, Days: 40}, time.Now()))
 	check(state("kWh", 0.001, PastUnstated), "were converted", 0.5, 0)
 	check(state("kWh", 0.001, PastConvert), "", 0.5, 0)
 	check(state("Wh", 0.001, PastUnstated), "are in kWh, and are marked so", 0.5, 1)
@@ -225,13 +226,13 @@ func TestUnitStaysWithItsReadings(t *testing.T) {
 func TestDevicesChangedTheirUnitEarlier(t *testing.T) {
 	t.Parallel()
 	h := newMeters(t)
-	h.check(h.SetTypeDisplays(t.Context(), h.root, recordedOrg, "meter", map[string]Display{"n": {Unit: "Wh"}}))
+	require.OK(t, h.SetTypeDisplays(t.Context(), h.root, recordedOrg, "meter", map[string]Display{"n": {Unit: "Wh"}}))
 	_, before := quarterHours(5, 500)
 	changed, after := quarterHours(3, 0.5)
 	h.load(KeepStored, before)
 	h.load(KeepStored, after)
 	stated := PastStatement{PastConvert, time.UnixMilli(changed)}
-	h.check(h.SetTypeDisplaysWithPast(t.Context(), h.root, recordedOrg, "meter", map[string]Display{"n": {Unit: "kWh"}}, stated))
+	require.OK(t, h.SetTypeDisplaysWithPast(t.Context(), h.root, recordedOrg, "meter", map[string]Display{"n": {Unit: "kWh"}}, stated))
 	_, want := quarterHours(5, 0.5)
 	maps.Copy(want, after)
 	h.wantDays(want)

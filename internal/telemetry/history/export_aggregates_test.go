@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -22,16 +23,10 @@ func TestReadingsAndAggregatesAddUp(t *testing.T) {
 	}
 	x := exportOf(t, readings)
 	r := x.Channels[0].r
-	if err := r.s.Store.Expire(t.Context(), r.org, tsdb.Retention{Raw: 10, Minutes: 50, Hours: 70, Days: 1000}, now); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, r.s.Store.Expire(t.Context(), r.org, tsdb.Retention{Raw: 10, Minutes: 50, Hours: 70, Days: 1000}, now))
 	var single, aggregated bytes.Buffer
-	if err := x.WriteCSV(t.Context(), &single); err != nil {
-		t.Fatal(err)
-	}
-	if err := x.WriteAggregatesCSV(t.Context(), &aggregated, time.Time{}); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, x.WriteCSV(t.Context(), &single))
+	require.OK(t, x.WriteAggregatesCSV(t.Context(), &aggregated, time.Time{}))
 	rows, err := csv.NewReader(&aggregated).ReadAll()
 	if err != nil || len(rows) < 2 {
 		t.Fatalf("%d rows: %v", len(rows), err)

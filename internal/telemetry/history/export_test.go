@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -36,30 +37,24 @@ func (s testSealer) Open(dst, text, more []byte) ([]byte, error) {
 // exportOf stores readings, and returns an export of all of them.
 func exportOf(t *testing.T, readings []tsdb.Reading) Export {
 	t.Helper()
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	block, err := aes.NewCipher(make([]byte, 32))
-	check(err)
+	require.OK(t, err)
 	aead, err := cipher.NewGCMWithRandomNonce(block)
-	check(err)
+	require.OK(t, err)
 	db, err := tsdb.Open(tsdb.Options{
 		Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler),
 		Sealer: func(context.Context, auth.OrgID) (tsdb.Sealer, error) { return testSealer{aead}, nil },
 	})
-	check(err)
-	t.Cleanup(func() { check(db.Close()) })
+	require.OK(t, err)
+	t.Cleanup(func() { require.OK(t, db.Close()) })
 
 	r := &Reader{s: New(Config{Devices: new(devices.Service)}), org: "abc123"}
 	r.s.Store = db // without a registry
 	_, err = db.Append(t.Context(), r.org, readings, nil)
-	check(err)
-	check(db.Flush(t.Context(), r.org))
+	require.OK(t, err)
+	require.OK(t, db.Flush(t.Context(), r.org))
 	names, err := db.Names(t.Context(), r.org, "")
-	check(err)
+	require.OK(t, err)
 	x := Export{From: time.UnixMilli(exportStart), To: time.Now()}
 	for _, name := range names {
 		x.Channels = append(x.Channels, Channel{name, r})
@@ -95,14 +90,10 @@ func TestImportRestoresAnExport(t *testing.T) {
 	}
 	var file bytes.Buffer
 	export := exportOf(t, readings)
-	if err := export.WriteCSV(t.Context(), &file); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, export.WriteCSV(t.Context(), &file))
 	checkImport(t, file.Bytes(), readings)
 	file.Reset()
-	if err := export.WriteParquet(t.Context(), &file); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, export.WriteParquet(t.Context(), &file))
 	checkImport(t, file.Bytes(), readings)
 }
 
@@ -112,9 +103,7 @@ func checkImport(t *testing.T, file []byte, readings []tsdb.Reading) {
 	noProgress := func(float64) error { return nil }
 	content := io.NewSectionReader(bytes.NewReader(file), 0, int64(len(file)))
 	f, err := readingfile.Check(content, readingfile.Options{Zone: time.UTC, Now: time.Now()}, noProgress)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	imported := map[string][]reading.Value{}
 	report, err := f.Send(func(rows []reading.Row) ([]reading.Outcome, error) {
 		batch, _ := reading.FormatBatch(rows, 1<<20)
@@ -167,9 +156,7 @@ func TestCSVExportAllocatesLittle(t *testing.T) {
 	x := exportOf(t, readings)
 	before := liveHeap()
 	var w heapWatcher
-	if err := x.WriteCSV(t.Context(), &w); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, x.WriteCSV(t.Context(), &w))
 	if grown := w.peak - before; w.written < 24<<20 || grown > 16<<20 {
 		t.Errorf("the heap grew by %d bytes for an export of %d", grown, w.written)
 	}

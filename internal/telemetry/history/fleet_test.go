@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/selector"
@@ -20,24 +21,24 @@ import (
 func (h *recording) describeFleet(a iam.Actor, s selector.Selector) string {
 	ctx := h.t.Context()
 	r, err := h.Reader(ctx, a, recordedOrg)
-	h.check(err)
+	require.OK(h.t, err)
 	f, err := r.Fleet(ctx, s)
-	h.check(err)
+	require.OK(h.t, err)
 	var latest, scanned float64
-	h.check(f.Latest(ctx, "kw", func(some []tsdb.Latest) error {
+	require.OK(h.t, f.Latest(ctx, "kw", func(some []tsdb.Latest) error {
 		for _, l := range some {
 			latest += l.Last.Sum
 		}
 		return nil
 	}))
-	h.check(f.Scan(ctx, tsdb.Range{Channel: "kw", To: math.MaxInt64}, func(_ tsdb.Name, points []tsdb.Point) error {
+	require.OK(h.t, f.Scan(ctx, tsdb.Range{Channel: "kw", To: math.MaxInt64}, func(_ tsdb.Name, points []tsdb.Point) error {
 		scanned += points[0].Sum
 		return nil
 	}))
 	names, err := f.ChannelNames(ctx)
-	h.check(err)
+	require.OK(h.t, err)
 	first, err := f.First(ctx, 1, nil)
-	h.check(err)
+	require.OK(h.t, err)
 	return fmt.Sprint(latest, scanned, names, first[0].Name)
 }
 
@@ -50,13 +51,13 @@ func TestFleetHasOnlyWhatTheCallerMayRead(t *testing.T) {
 	h.publish("site/c", 1, `{"kw": 4}`)
 	h.publish("hall", 1, `{"kw": 8}`)
 	h.finish()
-	h.check(h.Devices.DeleteDevice(ctx, administrator, recordedOrg, "meter", "c"))
+	require.OK(t, h.Devices.DeleteDevice(ctx, administrator, recordedOrg, "meter", "c"))
 	_, err := h.Devices.CreateGroup(ctx, administrator, records.Group{Org: recordedOrg, ID: "north"})
-	h.check(err)
-	h.check(h.Devices.ChangeGroupDevices(ctx, administrator, recordedOrg, "north", []records.DeviceName{{Type: "meter", ID: "b"}}, nil))
+	require.OK(t, err)
+	require.OK(t, h.Devices.ChangeGroupDevices(ctx, administrator, recordedOrg, "north", []records.DeviceName{{Type: "meter", ID: "b"}}, nil))
 	app := records.Application{Org: recordedOrg, Role: "viewer", Limited: true, Groups: []string{"north"}}
 	app, _, err = h.base.Registry.Applications.CreateApplication(ctx, administrator, app)
-	h.check(err)
+	require.OK(t, err)
 	limited := iam.Actor{Principal: app.Principal()}
 
 	local := h.Store.(flushingStore).Database.(deviceStore).Database

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -24,11 +25,13 @@ const (
 
 func (h meters) state(channel string, m reading.Meaning) string {
 	ctx, warnings := warning.Collect(h.t.Context())
-	h.check(h.SetTypeDisplays(ctx, h.root, recordedOrg, "meter", map[string]Display{channel: {Meaning: &m}}))
+	require.OK(h.t, h.SetTypeDisplays(ctx, h.root, recordedOrg, "meter", map[string]Display{channel: {Meaning: &m}}))
 	return warnings.String()
 }
 
-func (h meters) restart() { h.check(h.Paused(h.t.Context(), recordedOrg, func() error { return nil })) }
+func (h meters) restart() {
+	require.OK(h.t, h.Paused(h.t.Context(), recordedOrg, func() error { return nil }))
+}
 
 func (h meters) wantAbout(channel string, want []float64) {
 	h.t.Helper()
@@ -143,10 +146,10 @@ func TestIncompleteRoundIsComputedLater(t *testing.T) {
 	}
 	h.publish("m/a", 1, fmt.Sprintf(`{"ts": %d, "p1": 5}`, now-40))
 	h.want("a", "total", 3)
-	for deadline := time.Now().Add(time.Minute); len(h.points("a", "total")) < 2 && time.Now().Before(deadline); {
-		time.Sleep(100 * time.Millisecond)
+	require.Eventually(t, time.Minute, "the second total is computed", func() bool {
 		h.computeAllLate()
-	}
+		return len(h.points("a", "total")) >= 2
+	})
 	h.want("a", "total", 3, 7)
 }
 
@@ -168,7 +171,7 @@ func TestTotalGoesOnFromWhatIsStored(t *testing.T) {
 	importSum := func(h meters, minutes int, value float64) {
 		at := (now.Unix() - 60*int64(minutes)) * 1000
 		_, err := h.Store.Append(t.Context(), recordedOrg, []tsdb.Reading{{Name: tsdb.Name{Source: "meter:a", Channel: "sum"}, Time: at, Value: value}}, nil)
-		h.check(err)
+		require.OK(t, err)
 	}
 	for name, x := range map[string]struct {
 		change func(meters)
@@ -179,7 +182,7 @@ func TestTotalGoesOnFromWhatIsStored(t *testing.T) {
 		"an import between them": {func(h meters) { importSum(h, 25, 8400) }, []float64{1, 8400, 2, 3}},
 		"a second value":         {func(h meters) { importSum(h, 10, 8400) }, []float64{1, 2, 3, 8400}},
 		"a renamed input":        {func(h meters) { h.define("sum", "($previous(sum) ?? 0) + pulses") }, []float64{1, 2, 3}},
-		"a deleted input":        {func(h meters) { h.check(h.Delete(t.Context(), h.root, recordedOrg, "a", "n")) }, []float64{1, 2, 3}},
+		"a deleted input":        {func(h meters) { require.OK(t, h.Delete(t.Context(), h.root, recordedOrg, "a", "n")) }, []float64{1, 2, 3}},
 		"another factor":         {func(h meters) { h.define("sum", pulseTotal+" * 2") }, []float64{1, 2, 3}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -202,7 +205,7 @@ func TestTotalGoesOnFromWhatIsStored(t *testing.T) {
 func TestAmbiguousFormulasAreWarnedOf(t *testing.T) {
 	t.Parallel()
 	h := newMeters(t)
-	h.check(h.SetTypeDisplays(t.Context(), h.root, recordedOrg, "meter", map[string]Display{"a": {Unit: "kW"}, "b": {Unit: "W"}}))
+	require.OK(t, h.SetTypeDisplays(t.Context(), h.root, recordedOrg, "meter", map[string]Display{"a": {Unit: "kW"}, "b": {Unit: "W"}}))
 	h.publish("m/a", 1, `{"a": 1, "b": 500, "price": 2}`)
 	h.settle()
 	h.define("step", "a * price")
@@ -215,7 +218,7 @@ func TestAmbiguousFormulasAreWarnedOf(t *testing.T) {
 		}
 	}
 	ctx, warnings := warning.Collect(t.Context())
-	h.check(h.SetTypeDisplays(ctx, h.root, recordedOrg, "meter", map[string]Display{"price": {Unit: "MW"}}))
+	require.OK(t, h.SetTypeDisplays(ctx, h.root, recordedOrg, "meter", map[string]Display{"price": {Unit: "MW"}}))
 	if !strings.Contains(warnings.String(), "converts no units") {
 		t.Errorf("after a new unit, the warning is %q", warnings)
 	}

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
@@ -34,7 +35,7 @@ func newMeters(t *testing.T) meters {
 	h := meters{newRecording(t, false), iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "test"}, Admin: true}}
 	topics := &mapping.Mapping{Events: []string{"m/{device}"}}
 	_, err := h.Devices.CreateDeviceType(t.Context(), h.root, records.DeviceType{Org: recordedOrg, ID: "meter", Mapping: topics})
-	h.check(err)
+	require.OK(t, err)
 	h.register("a")
 	h.register("b")
 	h.Created(t.Context(), recordedOrg)
@@ -43,14 +44,14 @@ func newMeters(t *testing.T) meters {
 
 func (h meters) register(id string) {
 	_, _, err := h.Devices.CreateDevice(h.t.Context(), h.root, records.Device{Org: recordedOrg, Type: "meter", ID: id})
-	h.check(err)
+	require.OK(h.t, err)
 }
 
 // define sets a formula, and returns the warnings.
 func (h meters) define(channel, text string) string {
 	h.t.Helper()
 	ctx, warnings := warning.Collect(h.t.Context())
-	h.check(h.SetTypeDisplays(ctx, h.root, recordedOrg, "meter", map[string]Display{channel: {Formula: &reading.Formula{Text: text}}}))
+	require.OK(h.t, h.SetTypeDisplays(ctx, h.root, recordedOrg, "meter", map[string]Display{channel: {Formula: &reading.Formula{Text: text}}}))
 	return warnings.String()
 }
 
@@ -58,7 +59,7 @@ func (h meters) define(channel, text string) string {
 func (h meters) settle() {
 	h.acks.Wait()
 	r, _ := h.running.Load(recordedOrg)
-	h.check(r.(*recorder).local[0].await(h.t.Context()))
+	require.OK(h.t, r.(*recorder).local[0].await(h.t.Context()))
 }
 
 func (h meters) points(id, channel string) (all []tsdb.Point) {
@@ -68,7 +69,7 @@ func (h meters) points(id, channel string) (all []tsdb.Point) {
 			return nil
 		})
 	})
-	h.check(err)
+	require.OK(h.t, err)
 	return all
 }
 
@@ -89,11 +90,11 @@ func (h meters) backfill(channel string) Backfill { return h.backfillDays(channe
 func (h meters) backfillDays(channel string, days int, replace bool) Backfill {
 	ctx := h.t.Context()
 	job, err := h.StartBackfill(ctx, h.root, recordedOrg, "meter", channel, time.Now().AddDate(0, 0, -days), replace)
-	h.check(err)
+	require.OK(h.t, err)
 	for job.State == BackfillRunning {
-		h.check(h.backfillRound(ctx)) // which knows only what is stored, as after a restart
+		require.OK(h.t, h.backfillRound(ctx)) // which knows only what is stored, as after a restart
 		all, err := h.Backfills(ctx, h.root, recordedOrg, "meter")
-		h.check(err)
+		require.OK(h.t, err)
 		job = all[slices.IndexFunc(all, func(other Backfill) bool { return other.Channel == channel })]
 	}
 	return job
@@ -152,7 +153,7 @@ func TestFormulaAgainstAReference(t *testing.T) {
 		h.publish("m/"+id, 1, fmt.Sprintf(`{"ts": %d, "p%d": %v}`, r.second, r.phase, r.value))
 		switch random.IntN(40) {
 		case 0:
-			h.check(h.Paused(t.Context(), recordedOrg, func() error { return nil }))
+			require.OK(t, h.Paused(t.Context(), recordedOrg, func() error { return nil }))
 		case 1, 2, 3:
 			h.settle()
 		}
@@ -177,7 +178,7 @@ func TestRunningTotalCountsResentEventsOnce(t *testing.T) {
 	t.Parallel()
 	h := newMeters(t)
 	h.define("sum", "($previous(sum) ?? 0) + n")
-	h.check(h.Paused(t.Context(), recordedOrg, func() error {
+	require.OK(t, h.Paused(t.Context(), recordedOrg, func() error {
 		h.Store = &halfStored{Database: h.Store}
 		for range 3 {
 			h.publish("m/a", 1, `{"n": 1}`)
@@ -190,7 +191,7 @@ func TestRunningTotalCountsResentEventsOnce(t *testing.T) {
 	h.want("a", "sum", 1, 2, 3, 4)
 
 	// The next device with this id starts from nothing.
-	h.check(h.Devices.DeleteDevice(t.Context(), h.root, recordedOrg, "meter", "a"))
+	require.OK(t, h.Devices.DeleteDevice(t.Context(), h.root, recordedOrg, "meter", "a"))
 	h.register("a")
 	time.Sleep(2 * time.Millisecond) // so that the event arrives in a later millisecond
 	h.publish("m/a", 1, `{"n": 7}`)
@@ -225,7 +226,7 @@ func TestBackfillInWindows(t *testing.T) {
 		readings[i] = tsdb.Reading{Name: tsdb.Name{Source: "meter:a", Channel: "pulses"}, Time: first + int64(i/3), Nanos: int32(i % 3), Value: 1}
 	}
 	_, err := h.Store.Append(ctx, recordedOrg, readings, nil)
-	h.check(err)
+	require.OK(t, err)
 	if got := h.define("sum", "pulsse"); !strings.Contains(got, `did you mean "pulses"?`) {
 		t.Errorf("the warning is %q", got)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -29,10 +30,10 @@ func (h meters) computeNotedLate() {
 	h.t.Helper()
 	ctx := store.ForAll(h.t.Context())
 	for left := 1; left > 0; {
-		h.check(h.computeLate(ctx, time.Now().Add(3*MaxLateWait)))
+		require.OK(h.t, h.computeLate(ctx, time.Now().Add(3*MaxLateWait)))
 		var err error
 		left, err = store.Value[int](ctx, h.DB, `SELECT COUNT(*) FROM formula_late`)
-		h.check(err)
+		require.OK(h.t, err)
 	}
 }
 
@@ -100,7 +101,7 @@ func TestLateReadingsReplaceOnlyWhatTheFormulaGave(t *testing.T) {
 		"an import": func(h meters, now time.Time) {
 			stated := tsdb.Reading{Name: tsdb.Name{Source: "meter:a", Channel: "sum"}, Time: now.Add(-15 * time.Minute).UnixMilli(), Value: 900}
 			_, err := h.Store.Append(t.Context(), recordedOrg, []tsdb.Reading{stated}, nil)
-			h.check(err)
+			require.OK(t, err)
 		},
 	} {
 		h, now := newMeters(t), time.Now()
@@ -131,7 +132,7 @@ func TestLateTotalAfterAFailure(t *testing.T) {
 	h.define("double", "sum * 2")
 	h.pulses(now, 50, 1, 20, 10, 40, 100)
 	allowed := h.quota.Swap(1)
-	h.eventually("a full history is a failure", func() bool { return h.computeLate(t.Context(), time.Now().Add(MaxLateWait)) != nil })
+	require.Eventually(t, time.Minute, "a full history is a failure", func() bool { return h.computeLate(t.Context(), time.Now().Add(MaxLateWait)) != nil })
 	h.quota.Store(allowed)
 	h.want("a", "sum", 1, 11)
 
@@ -144,7 +145,7 @@ func TestLateTotalAfterAFailure(t *testing.T) {
 		t.Error("the values were stored")
 	}
 	h.Store = working
-	h.check(x.run(ctx))
+	require.OK(t, x.run(ctx))
 	if all := h.points("a", "double"); len(all) != 3 || all[2].Sum != 222 {
 		t.Errorf("the values are %v", all)
 	}
@@ -157,7 +158,7 @@ func TestLateTotalOnLeaders(t *testing.T) {
 	h.define("sum", pulseTotal)
 	send := func(age int64, count int) {
 		h.publish("site/a", 1, fmt.Sprintf(`{"ts": %d, "n": 1}`, now-age))
-		h.eventually("the reading is stored", func() bool { return len(h.points("a", "n")) == count })
+		require.Eventually(t, time.Minute, "the reading is stored", func() bool { return len(h.points("a", "n")) == count })
 	}
 	send(50, 1)
 	send(10, 2)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/consumer"
@@ -33,7 +34,7 @@ func TestResentEventsAreRecordedOnce(t *testing.T) {
 	t.Parallel()
 	for _, remote := range []bool{false, true} {
 		h := newRecording(t, remote)
-		h.check(h.Paused(t.Context(), recordedOrg, func() error {
+		require.OK(t, h.Paused(t.Context(), recordedOrg, func() error {
 			h.Store = &halfStored{Database: h.Store}
 			return nil
 		}))
@@ -60,20 +61,20 @@ func TestNewSessionIgnoresTheOldPosition(t *testing.T) {
 	t.Parallel()
 	h, ctx := newRecording(t, false), t.Context()
 	readings := h.Store
-	h.check(h.Paused(ctx, recordedOrg, func() error {
+	require.OK(t, h.Paused(ctx, recordedOrg, func() error {
 		_, err := readings.Append(ctx, recordedOrg, nil, &tsdb.Position{Offset: 100})
-		h.check(err)
+		require.OK(t, err)
 		h.Store = awayStore{readings}
 		return h.local.Drop(ctx, owner(recordedOrg))
 	}))
 	h.publish("hall", 1, "7")
 	h.acks.Wait()
-	h.check(h.Paused(ctx, recordedOrg, func() error {
+	require.OK(t, h.Paused(ctx, recordedOrg, func() error {
 		h.Store = readings
 		// Reading the event makes it count as sent, as a crash does.
 		c := consumer.New(consumer.Config{Engine: h.local, ReadSize: 1})
 		_, err := c.Claim(ctx, engine.Claim{ID: engine.SessionID{Owner: owner(recordedOrg), Client: "history"}, Expiry: engine.Forever})
-		h.check(err)
+		require.OK(t, err)
 		_, err = c.Consume(ctx, func(ctx context.Context, events *consumer.Batch) error {
 			for range events.All(ctx) {
 				return errs.E(errs.Unavailable, "crashed")

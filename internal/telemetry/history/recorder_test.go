@@ -16,6 +16,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -57,13 +58,13 @@ func newRecording(t *testing.T, remote bool) *recording {
 	db, log, ring := base.DB, base.Log, base.Ring
 	r := base.Registry
 	_, err := r.Orgs.CreateOrg(ctx, root, records.Org{ID: recordedOrg, Profile: records.ProfilePlain})
-	h.check(err)
+	require.OK(t, err)
 	quota := func(context.Context, auth.OrgID) (int64, error) { return h.quota.Load(), nil }
 	readings, err := tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log,
 		Sealer: func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) },
 		Quota:  quota})
-	h.check(err)
-	t.Cleanup(func() { h.check(readings.Close()) })
+	require.OK(t, err)
+	t.Cleanup(func() { require.OK(t, readings.Close()) })
 
 	events := h.local
 	if remote {
@@ -74,7 +75,7 @@ func newRecording(t *testing.T, remote bool) *recording {
 		Observe: func(context.Context, auth.OrgID, []tsdb.Reading) error { return nil }})
 	t.Cleanup(h.stop)
 	_, err = h.Configure(ctx, root, recordedOrg, Change{Enabled: new(true)})
-	h.check(err)
+	require.OK(t, err)
 	return h
 }
 
@@ -88,7 +89,7 @@ func (h *recording) check(err error) {
 // publish does not wait for the acknowledgement.
 func (h *recording) publish(name string, qos byte, payload string) {
 	to, err := topic.ParseName(name)
-	h.check(err)
+	require.OK(h.t, err)
 	h.acks.Add(1)
 	m := &engine.Message{Org: recordedOrg, Topic: to, QoS: qos, Payload: []byte(payload), From: auth.Principal{Org: recordedOrg, Kind: auth.User, ID: "u"}}
 	h.local.Publish(h.t.Context(), m, func(err error) {
@@ -103,21 +104,18 @@ func (h *recording) publish(name string, qos byte, payload string) {
 func (h *recording) finish() {
 	h.publish("end", 1, " ")
 	h.acks.Wait()
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+	require.Eventually(h.t, time.Minute, "the recorder's queue is empty", func() bool {
 		stats, err := h.local.Stats(h.t.Context(), owner(recordedOrg))
-		h.check(err)
-		if stats.Queued == 0 {
-			h.stop()
-			return
-		}
-	}
-	h.t.Fatal("the recorder's queue is not emptied")
+		require.OK(h.t, err)
+		return stats.Queued == 0
+	})
+	h.stop()
 }
 
 // values returns the values of all channels of a source, channel by channel.
 func (h *recording) values(source string) (all []string) {
 	names, err := h.Store.Names(h.t.Context(), recordedOrg, source)
-	h.check(err)
+	require.OK(h.t, err)
 	for _, name := range names {
 		_, err := h.Store.Read(h.t.Context(), recordedOrg, name, func(v tsdb.View) error {
 			return v.Readings(0, math.MaxInt64, func(points []tsdb.Point) error {
@@ -131,7 +129,7 @@ func (h *recording) values(source string) (all []string) {
 				return nil
 			})
 		})
-		h.check(err)
+		require.OK(h.t, err)
 	}
 	return all
 }
@@ -139,8 +137,8 @@ func (h *recording) values(source string) (all []string) {
 // reported returns the alerts as "rule subject: summary", and how many values they say were left out.
 func (h *recording) reported() (alerts []string, lost int) {
 	ctx := store.ForOrg(h.t.Context(), string(recordedOrg))
-	h.check(sealed.Unseal(ctx, h.DB))
-	h.check(h.DB.View(ctx, func(tx *store.Tx) (err error) {
+	require.OK(h.t, sealed.Unseal(ctx, h.DB))
+	require.OK(h.t, h.DB.View(ctx, func(tx *store.Tx) (err error) {
 		alerts, err = store.Column[string](ctx, tx, `SELECT rule || ' ' || subject || ': ' || summary FROM alert WHERE org = $1`, recordedOrg)
 		return err
 	}))
@@ -176,9 +174,7 @@ func randomEvent(t *testing.T, random *rand.Rand, id int) (payload string, good 
 		return fmt.Sprintf("m,k=v a=%su %d\nm a=\n", big, second), []string{big}, 1
 	case 7:
 		b, err := cbor.Marshal(map[string]any{"a": id, "b": []byte{1}, "c": math.Inf(1)})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		return string(b), []string{n}, 2
 	case 8:
 		return `{"a":` + n, nil, 1
@@ -275,12 +271,12 @@ func TestWarningBeforeTheQuota(t *testing.T) {
 	h := newRecording(t, false)
 	h.publish("hall", 1, "21.5")
 	h.finish()
-	h.check(h.tend(t.Context(), true))
+	require.OK(t, h.tend(t.Context(), true))
 	used, err := h.Store.Bytes(t.Context(), recordedOrg)
-	h.check(err)
+	require.OK(t, err)
 	for _, c := range []struct{ percent, alerts int }{{75, 0}, {85, 1}} {
 		h.quota.Store(used * 100 / int64(c.percent))
-		h.check(h.tend(t.Context(), true))
+		require.OK(t, h.tend(t.Context(), true))
 		if alerts, _ := h.reported(); len(alerts) != c.alerts {
 			t.Errorf("at %d%%: %q", c.percent, alerts)
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -24,13 +25,13 @@ var (
 func (h *recording) mapMeters() {
 	meter := records.DeviceType{Org: recordedOrg, ID: "meter", Mapping: &mapping.Mapping{Events: []string{"site/{device}"}, Register: 1000}}
 	_, err := h.Devices.CreateDeviceType(h.t.Context(), administrator, meter)
-	h.check(err)
+	require.OK(h.t, err)
 	h.TypeChanged(h.t.Context(), devices.TypeChange{Org: recordedOrg})
 }
 
 func (h *recording) readerOfAll() *Reader {
 	r, err := h.Reader(h.t.Context(), administrator, recordedOrg)
-	h.check(err)
+	require.OK(h.t, err)
 	return r
 }
 
@@ -58,7 +59,7 @@ func TestAwaitDevices(t *testing.T) {
 				break
 			}
 		}
-		h.check(err)
+		require.OK(t, err)
 	}
 }
 
@@ -69,7 +70,7 @@ func TestEventsQueueOnlyWhileHistoryIsOn(t *testing.T) {
 	h.mapMeters()
 	for _, enabled := range []bool{false, true} {
 		_, err := h.Configure(t.Context(), administrator, recordedOrg, Change{Enabled: &enabled})
-		h.check(err)
+		require.OK(t, err)
 		h.recorders[recordedOrg].local[0].consumer.Stop()
 		h.publish("site/m1", 1, "1")
 		h.acks.Wait()
@@ -91,7 +92,7 @@ func TestQueryAndDelete(t *testing.T) {
 	h.finish()
 
 	kwh, err := h.readerOfAll().Channel(ctx, "m1", "kwh")
-	h.check(err)
+	require.OK(t, err)
 	minutes, err := kwh.Query(ctx, hour, hour.Add(time.Hour), time.Minute, "")
 	if err != nil || len(minutes) != 2 || minutes[0].Sum != 3 || minutes[1].Sum != 7 {
 		t.Errorf("the minutes are %+v: %v", minutes, err)
@@ -109,7 +110,7 @@ func TestQueryAndDelete(t *testing.T) {
 		t.Error("another organisation's key may delete")
 	}
 	h.refused("an unknown channel", errs.NotFound, h.Delete(ctx, administrator, recordedOrg, "m1", "amps"))
-	h.check(h.Delete(ctx, administrator, recordedOrg, "m1", "kwh"))
+	require.OK(t, h.Delete(ctx, administrator, recordedOrg, "m1", "kwh"))
 	if got := h.values("meter:m1"); !slices.Equal(got, []string{"230", "230", "230", "230"}) {
 		t.Errorf("after the deletion, the values are %q", got)
 	}
@@ -122,17 +123,17 @@ func TestImportStaysWithinItsScope(t *testing.T) {
 	first := time.Now().Add(-time.Hour).Truncate(time.Second)
 	scope := ImportScope{File: "old.csv", Sources: []string{"hall"}, Readings: 2, First: first, Last: first.Add(time.Minute)}
 	id, _, err := h.StartImport(ctx, administrator, recordedOrg, scope)
-	h.check(err)
+	require.OK(t, err)
 	send := func(source string, after time.Duration, value int) error {
 		line := fmt.Sprintf("%s,%s,celsius,%d\n", first.Add(after).UTC().Format(time.RFC3339), source, value)
 		_, err := h.ImportBatch(ctx, administrator, recordedOrg, id, line)
 		return err
 	}
-	h.check(send("hall", 0, 1))
+	require.OK(t, send("hall", 0, 1))
 	if send("yard", 0, 9) == nil || send("hall", time.Hour/2, 9) == nil {
 		t.Error("a batch outside the scope is accepted")
 	}
-	h.check(send("hall", time.Second, 2))
+	require.OK(t, send("hall", time.Second, 2))
 	if send("hall", 2*time.Second, 9) == nil {
 		t.Error("more readings than announced are accepted")
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/cluster/worklink/linktest"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -35,17 +36,17 @@ func (h *recording) openPartitioned() (*partitioned.Database, partitioned.Writer
 	var control, writers [2]linktest.Leaders
 	for i := range control {
 		s, err := partitioned.OpenServer(tsdb.Options{Dir: t.TempDir(), Partition: tsdb.Partition{Index: i, Of: len(control)}, Log: h.Log})
-		h.check(err)
+		require.OK(h.t, err)
 		control[i].Serve, writers[i].Serve = s.Serve, s.ServeWriters
 		t.Cleanup(func() {
 			control[i].Cut()
 			writers[i].Cut()
-			h.check(s.Close())
+			require.OK(h.t, s.Close())
 		})
 	}
 	old, err := tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: h.Log,
 		Sealer: func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return h.base.Ring.Sealer(ctx, org) }})
-	h.check(err)
+	require.OK(h.t, err)
 	cfg := partitioned.Config{
 		Old: old, Quota: h.Quota, MaxChannels: h.MaxChannels, Scratch: t.TempDir(), Ring: h.base.Ring, Log: h.Log,
 		Partitions: func() int { return len(control) },
@@ -53,8 +54,8 @@ func (h *recording) openPartitioned() (*partitioned.Database, partitioned.Writer
 		Dial:       func(ctx context.Context, i int) (net.Conn, error) { return control[i].Dial(ctx, "", i) },
 	}
 	db, err := partitioned.Open(ctx, cfg)
-	h.check(err)
-	t.Cleanup(func() { h.check(db.Close()) })
+	require.OK(h.t, err)
+	t.Cleanup(func() { require.OK(h.t, db.Close()) })
 	cfg.Dial = func(ctx context.Context, i int) (net.Conn, error) { return writers[i].Dial(ctx, "", i) }
 	return db, partitioned.OpenWriters(ctx, cfg)
 }
@@ -66,7 +67,7 @@ func newRecordingOnLeaders(t *testing.T) (*recording, *linktest.Leaders) {
 	workers := &Workers{Writers: writers, Borrow: func(*rpc.Conn) Borrower { return noAlarms{} }, Log: h.Log}
 	t.Cleanup(workers.Close)
 	leaders := &linktest.Leaders{Serve: workers.Serve}
-	h.check(h.Paused(ctx, recordedOrg, func() error {
+	require.OK(t, h.Paused(ctx, recordedOrg, func() error {
 		h.Store = flushingStore{deviceStore{db, h.Devices}, h.flushBuffers}
 		h.Leaders = &Leaders{Store: db, Dial: leaders.Dial, Lend: func(auth.OrgID, *rpc.Mux) Lender { return noAlarms{} }}
 		divide := h.inPartitions()
@@ -77,15 +78,6 @@ func newRecordingOnLeaders(t *testing.T) (*recording, *linktest.Leaders) {
 		return err
 	}))
 	return h, leaders
-}
-
-func (h *recording) eventually(what string, holds func() bool) {
-	h.t.Helper()
-	for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			h.t.Fatal("it never happens that " + what)
-		}
-	}
 }
 
 // After a change of leader, consumers of NATS missed messages if they had had none yet (#3143), got some twice (#3006), or stalled (#5679).
@@ -107,7 +99,7 @@ func TestWorkersRecordOnceAcrossLeaders(t *testing.T) {
 				h.publish(fmt.Sprint("site/", i), 1, want[len(want)-1])
 			}
 		}
-		h.eventually("a batch is stored", func() bool { return batches.Load() > before })
+		require.Eventually(t, time.Minute, "a batch is stored", func() bool { return batches.Load() > before })
 		end() // while the other workers may be storing theirs
 	}
 	h.finish()
@@ -123,12 +115,12 @@ func TestWorkersMapWhileHistoryIsOff(t *testing.T) {
 	h, _ := newRecordingOnLeaders(t)
 	ctx := store.ForOrg(t.Context(), string(recordedOrg))
 	_, err := h.Configure(ctx, administrator, recordedOrg, Change{Enabled: new(false)})
-	h.check(err)
+	require.OK(t, err)
 	if r, _ := h.running.Load(recordedOrg); r.(*recorder).remote == nil {
 		t.Error("control reads the events")
 	}
 	h.publish("site/7", 1, "1")
-	h.eventually("the device is registered", func() bool {
+	require.Eventually(t, time.Minute, "the device is registered", func() bool {
 		_, err := store.Read(ctx, h.DB, func(tx *store.Tx) (records.Device, error) {
 			return records.ReadDevice(ctx, tx, recordedOrg, "meter", "7")
 		})

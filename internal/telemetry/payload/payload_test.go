@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
@@ -40,15 +41,11 @@ func newBench(t *testing.T, own ...mapping.Mapping) *bench {
 	types := map[string]*mapping.Mapping{}
 	for _, m := range slices.Concat(all, []mapping.Mapping{*mapping.OfHome("abc123")}, own) {
 		m, err := m.WithPreset()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		types[m.Preset] = &m
 	}
 	table, err := mapping.NewTable(types)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	b := &bench{t: t, table: table, states: map[string]string{}, now: noon}
 	b.restart()
 	return b

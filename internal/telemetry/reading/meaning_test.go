@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func parseWith(meanings Meanings, payload string) Event {
@@ -96,9 +98,7 @@ func TestListsAreGuessedAndSettled(t *testing.T) {
 			t.Errorf("%s is reported as %v", c.payload, guessed.Problems)
 		}
 		l, err := ParseList(c.list)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		if got := describe(parseWith(Meanings{c.field: {List: l}}, c.payload)); got != c.want {
 			t.Errorf("%s:\n got %s\nwant %s", c.payload, got, c.want)
 		}

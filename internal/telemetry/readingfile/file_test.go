@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
@@ -72,9 +73,7 @@ func runExamples(t *testing.T, examples []example) {
 	for _, x := range examples {
 		t.Run(x.name, func(t *testing.T) {
 			rows, report, err := load(x.file, x.options)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.OK(t, err)
 			if got := describe(rows); got != x.want {
 				t.Errorf("got  %s\nwant %s", got, x.want)
 			}

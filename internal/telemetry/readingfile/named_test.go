@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
@@ -113,9 +114,7 @@ func TestZonesAreUsedOrRefused(t *testing.T) {
 		{"time,channel,value,tz\n2026-01-14 10:00,e,1,60", "UTC", "does not tell the time zone"},
 	} {
 		zone, err := ParseZone(x.zone)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		got := loadInto(x.file, Options{Zone: zone})
 		if got != x.want && (strings.HasPrefix(x.want, "d/") || !strings.Contains(got, x.want)) {
 			t.Errorf("%q in %s: got %s, want %s", x.file, x.zone, got, x.want)

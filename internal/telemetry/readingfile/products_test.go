@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"golang.org/x/text/encoding/unicode"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // Only the rows of entities with attributes have cells for them.
@@ -66,9 +68,7 @@ func TestInfluxDB(t *testing.T) {
 
 func TestGrafana(t *testing.T) {
 	forExcel, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String("\"Time\"\t\"hall\"\r\n2025-05-20 10:00:00\t21.5 °C\r\n")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	runExamples(t, []example{
 		{"joined by time", "\uFEFF\"Time\",\"roof\",\"{room=\"\"hall\"\"}\"\r\n2025-05-20 10:00:00,900 W,\r\n2025-05-20 10:01:00,1.20 kW,21.5 °C", device,
 			`d/roof 10:00=900 10:01=1200; d/{room="hall"} 10:01=21.5`, []string{"1200 W", `"21.5 °C"`}},

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
@@ -127,9 +128,7 @@ func TestEverythingIsAccountedFor(t *testing.T) {
 
 func TestSendCountsUntilItFails(t *testing.T) {
 	f, err := check("time,a\n1700000000,1\n1700000001,2\n1700000002,3", device)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	revoked := errors.New("revoked")
 	report, err := f.Send(func([]reading.Row) ([]reading.Outcome, error) { return []reading.Outcome{reading.Stored}, revoked }, noProgress)
 	if want := (Counts{Total: 3, Stored: 1}); !errors.Is(err, revoked) || report.Readings != want || report.Rows != want {
@@ -149,9 +148,7 @@ func TestSendNoticesAChangedFile(t *testing.T) {
 	for _, changed := range []string{"time,b\n1700000000,1\n1700000001,2", "time,a\n1700000000,1\nyesterday,22", "time,a\n1700000000,1"} {
 		file := &changingFile{original}
 		f, err := Check(io.NewSectionReader(file, 0, int64(len(original))), Options{Device: "d", Zone: time.UTC, Now: now}, noProgress)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		file.text = changed
 		if _, err := f.Send(memoryStore{}.store, noProgress); !strings.Contains(fmt.Sprint(err), "has changed") {
 			t.Errorf("%q: %v", changed, err)
@@ -191,16 +188,12 @@ func BenchmarkImport(b *testing.B) {
 	b.SetBytes(int64(len(file)))
 	for b.Loop() {
 		f, err := check(file, Options{})
-		if err != nil {
-			b.Fatal(err)
-		}
+		require.OK(b, err)
 		_, err = f.Send(func(rows []reading.Row) ([]reading.Outcome, error) {
 			_, n := reading.FormatBatch(rows, 1<<20)
 			return slices.Repeat([]reading.Outcome{reading.Stored}, n), nil
 		}, noProgress)
-		if err != nil {
-			b.Fatal(err)
-		}
+		require.OK(b, err)
 	}
 }
 
@@ -209,9 +202,7 @@ func TestImportAllocatesLittle(t *testing.T) {
 	file := longExport(500_000)
 	before := liveHeap()
 	f, err := check(file, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	var peak int64
 	report, err := f.Send(func(rows []reading.Row) ([]reading.Outcome, error) {
 		peak = max(peak, liveHeap())

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestTimes(t *testing.T) {
@@ -74,9 +76,7 @@ func TestOrderOfDatesFromTheWholeFile(t *testing.T) {
 func berlin(t testing.TB) *time.Location {
 	t.Helper()
 	zone, err := ParseZone("Europe/Berlin")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	return zone
 }
 
@@ -124,9 +124,7 @@ func TestLocalTimesAreRestored(t *testing.T) {
 	random := rand.New(rand.NewPCG(38, 1))
 	for range 200 {
 		zone, err := ParseZone([]string{"Europe/Berlin", "America/New_York", "America/Santiago", "Australia/Lord_Howe", "Europe/Dublin"}[random.IntN(5)])
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		_, change := time.Date(2020+random.IntN(5), time.Month(1+6*random.IntN(2)), 1, 0, 0, 0, 0, zone).ZoneBounds()
 		step := []time.Duration{time.Minute, 10 * time.Minute, 30 * time.Minute}[random.IntN(3)]
 		var lines []string

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
@@ -25,7 +26,7 @@ func add(t *testing.T, s *Store, readings ...Reading) []Outcome {
 		readings[i].Name = celsius
 	}
 	outcomes, err := s.Append(t.Context(), "a", readings, nil)
-	must(t, err)
+	require.OK(t, err)
 	return outcomes
 }
 
@@ -40,12 +41,12 @@ func crash(t *testing.T, fs *vfs.MemFS) (*Store, *vfs.MemFS) {
 func checkBytes(t *testing.T, s *Store) {
 	t.Helper()
 	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: key("a", keyBlock), UpperBound: key("a", keyEnd)})
-	must(t, err)
+	require.OK(t, err)
 	want := (&channel{Name: celsius}).size()
 	for it.First(); it.Valid(); it.Next() {
 		want += int64(len(it.Key()) + len(it.Value()))
 	}
-	must(t, it.Close())
+	require.OK(t, it.Close())
 	if got, err := s.Bytes(t.Context(), "a"); got != want || err != nil {
 		t.Errorf("%d bytes are counted, and %d are stored; %v", got, want, err)
 	}
@@ -64,7 +65,7 @@ func TestBurstKeepsEveryReadingInOrder(t *testing.T) {
 		}
 		add(t, s, batch...)
 		if round%3 == 0 {
-			must(t, s.Flush(t.Context(), "a"))
+			require.OK(t, s.Flush(t.Context(), "a"))
 		}
 		s, fs = crash(t, fs)
 	}
@@ -80,10 +81,10 @@ func TestBurstKeepsEveryReadingInOrder(t *testing.T) {
 	}
 
 	snapshot, err := s.Snapshot()
-	must(t, err)
+	require.OK(t, err)
 	restored := open(t, vfs.NewMem())
-	must(t, restored.Import(t.Context(), "a", snapshot.Export("a")))
-	must(t, snapshot.Close())
+	require.OK(t, restored.Import(t.Context(), "a", snapshot.Export("a")))
+	require.OK(t, snapshot.Close())
 	if !slices.Equal(read(t, restored, "a", 0), read(t, s, "a", 0)) {
 		t.Error("a backup has other readings")
 	}
@@ -96,7 +97,7 @@ func TestStuckClock(t *testing.T) {
 		batch[i] = Reading{Time: someDay, Value: float64(i)}
 	}
 	add(t, s, batch...)
-	must(t, s.Flush(t.Context(), "a"))
+	require.OK(t, s.Flush(t.Context(), "a"))
 	got := add(t, s, Reading{Time: someDay, Value: -1}, Reading{Time: someDay, Value: -2, Arrived: someDay + hour}, Reading{Time: someDay})
 	all := read(t, s, "a", 0)
 	if !slices.Equal(got, []Outcome{Crowded, Moved, Returned}) || len(all) != MaxPerTime+1 || all[MaxPerTime] != pointOf(someDay+hour, -2, "") {
@@ -110,12 +111,12 @@ func TestImportAgainAfterExpiry(t *testing.T) {
 			fs := vfs.NewCrashableMem()
 			s := open(t, fs)
 			expire := func() {
-				must(t, s.Expire(t.Context(), "a", Retention{2, 4, 6, 8}, time.UnixMilli(someDay+age*day)))
+				require.OK(t, s.Expire(t.Context(), "a", Retention{2, 4, 6, 8}, time.UnixMilli(someDay+age*day)))
 			}
 			expire()
 			file := []Reading{{Time: someDay, Value: 10}, {Time: someDay + 10_000, Value: 20}}
 			add(t, s, file[1])
-			must(t, s.Flush(t.Context(), "a"))
+			require.OK(t, s.Flush(t.Context(), "a"))
 			if got := add(t, s, file...); !slices.Equal(got, []Outcome{Stored, Repeated}) {
 				t.Errorf("before expiry: %v", got)
 			}
@@ -141,7 +142,7 @@ func live(t *testing.T, s *Store) (last Reading) {
 		last, _, err = v.Live()
 		return err
 	})
-	must(t, err)
+	require.OK(t, err)
 	return last
 }
 
@@ -156,7 +157,7 @@ func TestLiveIsTheLastEvent(t *testing.T) {
 		want := Reading{Name: celsius, Time: someDay - 5, Nanos: 7, Text: "ON", Arrived: someDay + i} // a repeat counts too
 		add(t, s, want, Reading{Time: someDay + hour + i, Value: 2})
 		if i%2 == 1 {
-			must(t, s.Flush(t.Context(), "a"))
+			require.OK(t, s.Flush(t.Context(), "a"))
 		}
 		s, fs = crash(t, fs)
 		if got := live(t, s); got != want {
@@ -183,7 +184,7 @@ func TestQuota(t *testing.T) {
 	if other, err := s.Append(t.Context(), "b", batch[:1], nil); err != nil || other[0] != Stored {
 		t.Errorf("another organisation: %v, %v", other, err)
 	}
-	must(t, s.Delete(t.Context(), "a", celsius))
+	require.OK(t, s.Delete(t.Context(), "a", celsius))
 	if got := add(t, s, batch[999]); got[0] != Stored {
 		t.Errorf("after a delete: %v", got)
 	}
@@ -222,10 +223,10 @@ func TestExpiryOfASlowSensorFreesSpace(t *testing.T) {
 	add(t, s, batch...)
 	want := read(t, s, "a", minute)
 	before, err := s.Bytes(t.Context(), "a")
-	must(t, err)
-	must(t, s.Expire(t.Context(), "a", Retention{1, 400, 400, 400}, time.UnixMilli(someDay+100*day)))
+	require.OK(t, err)
+	require.OK(t, s.Expire(t.Context(), "a", Retention{1, 400, 400, 400}, time.UnixMilli(someDay+100*day)))
 	after, err := s.Bytes(t.Context(), "a")
-	must(t, err)
+	require.OK(t, err)
 	if after >= before || !slices.Equal(read(t, s, "a", minute), want) {
 		t.Errorf("%d bytes became %d, or the minutes differ", before, after)
 	}
@@ -250,10 +251,10 @@ func TestEventsChangeTheirChannels(t *testing.T) {
 			}
 		}
 		_, err := s.Append(t.Context(), "a", batch, nil)
-		must(t, err)
+		require.OK(t, err)
 		if round%70 == 69 {
 			gone := Name{"t:a", "z"}
-			must(t, s.Delete(t.Context(), "a", gone))
+			require.OK(t, s.Delete(t.Context(), "a", gone))
 			delete(want, gone)
 		}
 	}
@@ -267,7 +268,7 @@ func TestEventsChangeTheirChannels(t *testing.T) {
 				return nil
 			})
 		})
-		must(t, err)
+		require.OK(t, err)
 		if !slices.Equal(got, values) {
 			t.Errorf("%v has %d readings, which differ from the %d that were sent", name, len(got), len(values))
 		}
@@ -288,8 +289,8 @@ func TestFlushesOfAnySize(t *testing.T) {
 			want.add(r)
 		}
 		_, err := s.Append(t.Context(), "a", batch, nil)
-		must(t, err)
-		must(t, s.Flush(t.Context(), "a"))
+		require.OK(t, err)
+		require.OK(t, s.Flush(t.Context(), "a"))
 		if got := read(t, s, "a", 0); !slices.Equal(got, want.points()) {
 			t.Fatalf("after %d more there are %d readings, want %d", n, len(got), len(want))
 		}
@@ -309,7 +310,7 @@ func TestFlushAtGrowsWithTheChannels(t *testing.T) {
 		batch[i] = Reading{Name: Name{fmt.Sprint("t:", i), "c"}, Time: day}
 	}
 	_, err := s.Append(t.Context(), "a", batch, nil)
-	must(t, err)
+	require.OK(t, err)
 	if got := s.FlushAt(); got != MaxFlushAt {
 		t.Errorf("with %d channels the store flushes at %d bytes", len(batch), got)
 	}

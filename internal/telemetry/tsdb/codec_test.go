@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // randomBlock returns readings of several kinds, or their hourly aggregates.
@@ -40,7 +42,7 @@ func TestBlocksLeaveNothingInReusedSpace(t *testing.T) {
 		tier, want := randomBlock(random)
 		encoded = appendBlock(encoded[:0], tier, want)
 		got, err := decodeBlock(buffer, tier, encoded)
-		must(t, err)
+		require.OK(t, err)
 		if !slices.Equal(got, want) {
 			t.Fatalf("block %d came back changed", i)
 		}

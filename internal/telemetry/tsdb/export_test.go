@@ -10,13 +10,15 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 type exported struct{ key, value string }
 
 func collect(t *testing.T, records Records) (all []exported) {
 	t.Helper()
-	must(t, records(func(k, value []byte) error {
+	require.OK(t, records(func(k, value []byte) error {
 		all = append(all, exported{string(k), string(value)})
 		return nil
 	}))
@@ -26,8 +28,8 @@ func collect(t *testing.T, records Records) (all []exported) {
 func takeSnapshot(t *testing.T, s *Store) *LocalSnapshot {
 	t.Helper()
 	snapshot, err := s.Snapshot()
-	must(t, err)
-	t.Cleanup(func() { must(t, snapshot.Close()) })
+	require.OK(t, err)
+	t.Cleanup(func() { require.OK(t, snapshot.Close()) })
 	return snapshot.(*LocalSnapshot)
 }
 
@@ -51,7 +53,7 @@ func (h *changingHistory) passDay() {
 	}
 	h.now += day
 	_, err := h.Append(h.t.Context(), "a", batch, nil)
-	must(h.t, err)
+	require.OK(h.t, err)
 }
 
 func (h *changingHistory) change() {
@@ -60,30 +62,30 @@ func (h *changingHistory) change() {
 	case 0, 1:
 		late := Reading{Name: h.name(h.random.IntN(4)), Time: h.now - h.random.Int64N(20*day), Value: 77}
 		_, err := h.Append(ctx, "a", []Reading{late}, nil)
-		must(h.t, err)
+		require.OK(h.t, err)
 	case 2, 3:
-		must(h.t, h.Expire(ctx, "a", Retention{Raw: 12, Minutes: 14, Hours: 16, Days: 30}, time.UnixMilli(h.now)))
+		require.OK(h.t, h.Expire(ctx, "a", Retention{Raw: 12, Minutes: 14, Hours: 16, Days: 30}, time.UnixMilli(h.now)))
 	case 4:
-		must(h.t, h.Delete(ctx, "a", h.name(h.random.IntN(4))))
+		require.OK(h.t, h.Delete(ctx, "a", h.name(h.random.IntN(4))))
 	default:
 		h.passDay()
 	}
 	if h.random.IntN(4) > 0 {
-		must(h.t, h.Flush(ctx, "a"))
+		require.OK(h.t, h.Flush(ctx, "a"))
 	}
 }
 
 // inExportOrder returns all that is stored, sorted as Export documents it.
 func inExportOrder(t *testing.T, s *LocalSnapshot) []exported {
 	it, err := s.newIter("a")
-	must(t, err)
+	require.OK(t, err)
 	var all []exported
 	for it.First(); it.Valid(); it.Next() {
 		if !isIndexKey("a", it.Key()) {
 			all = append(all, exported{string(it.Key()), string(it.Value())})
 		}
 	}
-	must(t, it.Close())
+	require.OK(t, it.Close())
 	section := map[string]int64{}
 	for i, r := range all {
 		switch k := []byte(r.key); {
@@ -139,9 +141,9 @@ func compareVersions(t *testing.T, earlier, later *LocalSnapshot) (kept int) {
 	for i := 1; i < len(was); i++ {
 		after, through := []byte(was[i-1].key), []byte(was[i].key)
 		old, err := earlier.Version("a", after, through)
-		must(t, err)
+		require.OK(t, err)
 		current, err := later.Version("a", after, through)
-		must(t, err)
+		require.OK(t, err)
 		if old == nil || !bytes.Equal(old, current) {
 			continue
 		}
@@ -162,7 +164,7 @@ func TestImportChangesAllVersions(t *testing.T) {
 	if compareVersions(t, earlier, takeSnapshot(t, h.Store)) == 0 {
 		t.Fatal("nothing has a version")
 	}
-	must(t, h.Import(t.Context(), "a", earlier.Export("a")))
+	require.OK(t, h.Import(t.Context(), "a", earlier.Export("a")))
 	if kept := compareVersions(t, earlier, takeSnapshot(t, h.Store)); kept != 0 {
 		t.Errorf("%d ranges kept their version", kept)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -29,7 +30,7 @@ type fleetModel map[Name]model
 func (m fleetModel) append(t *testing.T, s *Store, batch ...Reading) {
 	t.Helper()
 	outcomes, err := s.Append(t.Context(), "a", batch, nil)
-	must(t, err)
+	require.OK(t, err)
 	for i, r := range batch {
 		if m[r.Name] == nil {
 			m[r.Name] = model{}
@@ -44,18 +45,18 @@ func (m fleetModel) append(t *testing.T, s *Store, batch ...Reading) {
 func (m fleetModel) check(t *testing.T, s *Store) {
 	t.Helper()
 	names, err := s.ChannelNames(t.Context(), "a")
-	must(t, err)
+	require.OK(t, err)
 	readings, hourly, last := map[Name][]Point{}, map[Name][]Point{}, map[Name]Point{}
 	var counted int64
 	for _, name := range names {
 		counted += name.Sources
 		for step, into := range map[int64]map[Name][]Point{0: readings, hour: hourly} {
-			must(t, s.Scan(t.Context(), "a", Range{Channel: name.Channel, To: endOfTime, Grid: Grid{Step: step}}, func(n Name, p []Point) error {
+			require.OK(t, s.Scan(t.Context(), "a", Range{Channel: name.Channel, To: endOfTime, Grid: Grid{Step: step}}, func(n Name, p []Point) error {
 				into[n] = append(into[n], p...)
 				return nil
 			}))
 		}
-		must(t, s.Latest(t.Context(), "a", name.Channel, func(some []Latest) error {
+		require.OK(t, s.Latest(t.Context(), "a", name.Channel, func(some []Latest) error {
 			for _, l := range some {
 				last[l.Name] = l.Last
 			}
@@ -63,7 +64,7 @@ func (m fleetModel) check(t *testing.T, s *Store) {
 		}))
 	}
 	total, err := s.Channels(t.Context(), "a")
-	must(t, err)
+	require.OK(t, err)
 	if len(last) != len(m) || int(total) != len(m) || counted != total {
 		t.Fatalf("%d channels, %d by name and %d latest values, want %d", total, counted, len(last), len(m))
 	}
@@ -94,7 +95,7 @@ func randomFleet(r *rand.Rand, ofCelsius int) (batch []Reading) {
 func usedBytes(t *testing.T, s *Store) int64 {
 	t.Helper()
 	n, err := s.Bytes(t.Context(), "a")
-	must(t, err)
+	require.OK(t, err)
 	return n
 }
 
@@ -107,7 +108,7 @@ func TestFleetAgainstModel(t *testing.T) {
 		go func(s *Store) { flushed <- s.Flush(ctx, "a") }(s)
 		m.append(t, s, randomFleet(r, max(map[int]int{5: 4000, 9: 2500, 11: 2500, 13: 2500}[round], 9))...)
 		gone := Name{Source: fmt.Sprint("t:", r.IntN(pageSize))}
-		must(t, s.Delete(ctx, "a", gone))
+		require.OK(t, s.Delete(ctx, "a", gone))
 		maps.DeleteFunc(m, func(n Name, _ model) bool { return n.Source == gone.Source })
 		if round%4 == 1 {
 			fs = fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: rand.New(rand.NewPCG(uint64(round), 0))})
@@ -119,21 +120,21 @@ func TestFleetAgainstModel(t *testing.T) {
 		if round%2 == 1 {
 			m.check(t, s)
 		}
-		must(t, <-flushed)
+		require.OK(t, <-flushed)
 		if round%7 == 6 {
 			before := usedBytes(t, s)
-			must(t, s.Import(ctx, "a", takeSnapshot(t, s).Export("a")))
+			require.OK(t, s.Import(ctx, "a", takeSnapshot(t, s).Export("a")))
 			if after := usedBytes(t, s); after != before {
 				t.Fatalf("round %d: %d bytes were counted, and a new index has %d", round, before, after)
 			}
 		}
 	}
-	must(t, s.Flush(ctx, "a"))
+	require.OK(t, s.Flush(ctx, "a"))
 	if n := s.cached.Load(); n > s.cacheSize {
 		t.Errorf("the cache has %d bytes", n)
 	}
 	for name := range m {
-		must(t, s.Delete(ctx, "a", name))
+		require.OK(t, s.Delete(ctx, "a", name))
 	}
 	fleetModel{}.check(t, s)
 	if left := collect(t, takeSnapshot(t, s).Export("a")); len(left) > 0 || usedBytes(t, s) != 0 {
@@ -146,7 +147,7 @@ func TestCrashBetweenRunsAndTheEndOfAFlush(t *testing.T) {
 	s, m := asLargeFleet(open(t, fs)), fleetModel{}
 	m.append(t, s, randomFleet(rand.New(rand.NewPCG(2, 2)), 9)...)
 	o := s.orgs["a"]
-	must(t, o.tend(t.Context(), slices.Collect(maps.Keys(o.heads)), func(e *edit, n int64) error { return e.flushPage(n, true) }))
+	require.OK(t, o.tend(t.Context(), slices.Collect(maps.Keys(o.heads)), func(e *edit, n int64) error { return e.flushPage(n, true) }))
 	m.append(t, s, Reading{Name: celsius, Time: someDay})
 	restarted, _ := crash(t, fs)
 	usedBytes(t, restarted) // loads the organisation
@@ -156,7 +157,7 @@ func TestCrashBetweenRunsAndTheEndOfAFlush(t *testing.T) {
 	s.stageFrom = defaultStageFrom
 	for _, s := range []*Store{s, restarted} {
 		m.check(t, s)
-		must(t, s.Expire(t.Context(), "a", Retention{1, 999, 999, 999}, time.UnixMilli(200*day)))
+		require.OK(t, s.Expire(t.Context(), "a", Retention{1, 999, 999, 999}, time.UnixMilli(200*day)))
 	}
 	if usedBytes(t, s) != usedBytes(t, restarted) {
 		t.Error("readings were counted twice")
@@ -167,12 +168,12 @@ func TestStagedReadingsExpire(t *testing.T) {
 	s := asLargeFleet(open(t, vfs.NewMem()))
 	for i := range int64(2) { // the second is late, and the cutoffs are the same
 		add(t, s, Reading{Time: someDay + i*hour, Value: 1})
-		must(t, s.Expire(t.Context(), "a", Retention{1, 9, 9, 9}, time.UnixMilli(someDay+5*day)))
+		require.OK(t, s.Expire(t.Context(), "a", Retention{1, 9, 9, 9}, time.UnixMilli(someDay+5*day)))
 		if len(read(t, s, "a", 0)) != 0 || countOf(read(t, s, "a", minute)) != i+1 {
 			t.Errorf("reading %d has not become a minute", i)
 		}
 	}
-	must(t, s.Latest(t.Context(), "a", celsius.Channel, func(some []Latest) error {
+	require.OK(t, s.Latest(t.Context(), "a", celsius.Channel, func(some []Latest) error {
 		if some[0].Last.exists() {
 			t.Errorf("%v has expired, but is the latest", some[0].Last)
 		}
@@ -242,8 +243,8 @@ func TestIndexFollowsAnOlderLeader(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s, m := asLargeFleet(open(t, vfs.NewMem())), fleetModel{}
 			m.append(t, s, Reading{Name: celsius, Time: someDay, Value: 1})
-			must(t, s.Flush(t.Context(), "a"))
-			must(t, s.orgs["a"].change(t.Context(), pebble.Sync, func(e *edit) error {
+			require.OK(t, s.Flush(t.Context(), "a"))
+			require.OK(t, s.orgs["a"].change(t.Context(), pebble.Sync, func(e *edit) error {
 				change(e, e.o.sources[celsius.Source][0].id, m)
 				return nil
 			}))
@@ -251,11 +252,11 @@ func TestIndexFollowsAnOlderLeader(t *testing.T) {
 				options := s.options
 				options.Replica = &failingReplica{s.db, commits}
 				leader, err := Open(options)
-				must(t, err)
+				require.OK(t, err)
 				if _, err := leader.Channels(t.Context(), "a"); err == nil || commits == 4 {
 					m.check(t, leader)
 				}
-				must(t, leader.Close())
+				require.OK(t, leader.Close())
 			}
 		})
 	}
@@ -272,9 +273,9 @@ func TestScanAgreesWithSingleReads(t *testing.T) {
 		}
 	}
 	_, err := s.Append(ctx, "a", batch, nil)
-	must(t, err)
+	require.OK(t, err)
 	names, err := AllNames(ctx, s, "a")
-	must(t, err)
+	require.OK(t, err)
 	into := func(all map[Name][]Point) func(Name, []Point) error {
 		return func(n Name, points []Point) error {
 			all[n] = append(all[n], points...)
@@ -282,14 +283,14 @@ func TestScanAgreesWithSingleReads(t *testing.T) {
 		}
 	}
 	for _, age := range []int64{0, 5 * day} {
-		must(t, s.Expire(ctx, "a", Retention{2, 3, 4, 9}, time.UnixMilli(start+age)))
+		require.OK(t, s.Expire(ctx, "a", Retention{2, 3, 4, 9}, time.UnixMilli(start+age)))
 		for range 60 {
 			from, step := start+r.Int64N(5*day), 1+r.Int64N(3*day)
 			grid := Grid{Step: step, Origin: from, Latest: r.IntN(2) == 0, Traced: r.IntN(2) == 0}
 			q := Range{Channel: "kw", From: from, To: from + step*(1+r.Int64N(2)), Grid: grid}
 			got, want := map[Name][]Point{}, map[Name][]Point{}
-			must(t, s.Scan(ctx, "a", q, into(got)))
-			must(t, ScanOf(ctx, s, "a", names, q, into(want)))
+			require.OK(t, s.Scan(ctx, "a", q, into(got)))
+			require.OK(t, ScanOf(ctx, s, "a", names, q, into(want)))
 			if !reflect.DeepEqual(got, want) {
 				t.Fatalf("%+v:\n got %v\nwant %v", q, got, want)
 			}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // A store of format 4 was cut off in a flush: a block has one reading of its journal already.
@@ -14,7 +16,7 @@ func TestFormat4GoesOn(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	s := open(t, fs)
 	flushed, waiting := pointOf(someDay, 1, ""), pointOf(someDay+5, 2, "")
-	must(t, s.with(t.Context(), "a", func(o *org) error {
+	require.OK(t, s.with(t.Context(), "a", func(o *org) error {
 		const id = 7
 		b, x := s.db.NewBatch(), newBlocks(o, nil, id)
 		o.set(b, key("a", keyChannel, id), appendText(appendText(nil, celsius.Source), celsius.Channel))
@@ -36,7 +38,7 @@ func TestFormat4GoesOn(t *testing.T) {
 			t.Errorf("round %d: outcomes %v, the hour %+v, live %+v", round, got, sum, live(t, s))
 		}
 		if round > 0 {
-			must(t, s.Flush(t.Context(), "a"))
+			require.OK(t, s.Flush(t.Context(), "a"))
 			checkBytes(t, s)
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // The cases are those of influxdb #8607, #21203 and #25078, timescaledb #4884, #6344 and #8851, and druid #12434.
@@ -34,14 +36,14 @@ func TestPeriodsFollowTheClocks(t *testing.T) {
 		var starts []int64
 		for text := range strings.FieldsSeq(c.want) {
 			start, err := time.Parse("2006-01-02T15:04-07:00", text)
-			must(t, err)
+			require.OK(t, err)
 			starts = append(starts, start.UnixMilli())
 		}
 		for i := range len(starts) - 1 {
 			want := period{starts[i], starts[i+1]}
 			for _, at := range []int64{want.start, (want.start + want.end) / 2, want.end - 1} {
 				cal, err := newCalendar(Grid{Step: c.step, Zone: c.zone})
-				must(t, err)
+				require.OK(t, err)
 				if got := cal.periodOf(at); got != want {
 					t.Errorf("%s: %v is in %v to %v", c.want, time.UnixMilli(at).In(cal.zone),
 						time.UnixMilli(got.start).In(cal.zone), time.UnixMilli(got.end).In(cal.zone))
@@ -77,7 +79,7 @@ func TestAggregateByAnyGrid(t *testing.T) {
 			got, err = v.Aggregate(from, to, g, math.MaxInt)
 			return err
 		})
-		must(t, err)
+		require.OK(t, err)
 		return got
 	}
 	all := sent.points()
@@ -89,7 +91,7 @@ func TestAggregateByAnyGrid(t *testing.T) {
 		grids[i] = g
 
 		cal, err := newCalendar(g)
-		must(t, err)
+		require.OK(t, err)
 		from := start + random.Int64N(3*day)
 		to := from + 1 + random.Int64N(4*day)
 		var want []Point
@@ -113,7 +115,7 @@ func TestAggregateByAnyGrid(t *testing.T) {
 	}
 
 	// Once there are only minutes, hours and days, still nothing is lost or counted twice.
-	must(t, s.Expire(t.Context(), "a", Retention{1, 2, 4, 100}, time.UnixMilli(start+6*day)))
+	require.OK(t, s.Expire(t.Context(), "a", Retention{1, 2, 4, 100}, time.UnixMilli(start+6*day)))
 	whole := fold(all, endOfTime)[0]
 	for _, g := range grids {
 		g.Latest = false

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // The neighbours of a period are those among all readings, whether they are in blocks or not flushed yet.
@@ -14,7 +16,7 @@ func TestNeighbours(t *testing.T) {
 	start := time.Date(2025, 10, 23, 0, 0, 0, 0, time.UTC).UnixMilli()
 	random, s, sent := rand.New(rand.NewPCG(7, 8)), open(t, vfs.NewMem()), model{}
 	for _, n := range []int{6000, 500} {
-		must(t, s.Flush(t.Context(), "a"))
+		require.OK(t, s.Flush(t.Context(), "a"))
 		batch := make([]Reading, n)
 		for i := range batch {
 			at := random.Int64N(6 * day / minute) // some are sent twice
@@ -25,7 +27,7 @@ func TestNeighbours(t *testing.T) {
 	}
 	around := func(from, to int64, n int) (before, after []Point) {
 		r := Range{Channel: celsius.Channel, From: from, To: to, Grid: Grid{Step: hour, Traced: true, Before: n, After: n}}
-		must(t, s.Scan(t.Context(), "a", r, func(_ Name, points []Point) error {
+		require.OK(t, s.Scan(t.Context(), "a", r, func(_ Name, points []Point) error {
 			before, _, after = SplitOutside(slices.Clone(points), from)
 			return nil
 		}))
@@ -46,6 +48,6 @@ func TestNeighbours(t *testing.T) {
 	check(3)
 	check(300)
 	// The nearest ones are the ends of hours, and so outlast their expiry.
-	must(t, s.Expire(t.Context(), "a", Retention{Raw: 2, Minutes: 4, Hours: 100, Days: 100}, time.UnixMilli(start+6*day)))
+	require.OK(t, s.Expire(t.Context(), "a", Retention{Raw: 2, Minutes: 4, Hours: 100, Days: 100}, time.UnixMilli(start+6*day)))
 	check(1)
 }

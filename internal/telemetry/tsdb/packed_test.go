@@ -4,6 +4,8 @@ import (
 	"encoding"
 	"reflect"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // fillFields gives every field another value that is not zero.
@@ -28,9 +30,7 @@ func TestPackedListsKeepEveryField(t *testing.T) {
 	for _, want := range []encoding.BinaryMarshaler{make(PackedReadings, 2), make(PackedPoints, 2), make(PackedLatest, 2)} {
 		fillFields(reflect.ValueOf(want).Index(0), new(int64))
 		b, err := want.MarshalBinary()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		got := reflect.New(reflect.TypeOf(want))
 		for size := range len(b) + 1 {
 			err := got.Interface().(encoding.BinaryUnmarshaler).UnmarshalBinary(b[:size])

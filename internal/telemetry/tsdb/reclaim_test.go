@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/ballast"
 )
 
@@ -35,13 +36,13 @@ func TestShorterRetentionFreesSpaceOnAFullDisk(t *testing.T) {
 		}
 		add(t, s, readings...)
 	}
-	must(t, s.Flush(t.Context(), "a"))
-	must(t, s.db.Flush())
+	require.OK(t, s.Flush(t.Context(), "a"))
+	require.OK(t, s.db.Flush())
 	add(t, s, Reading{Time: someDay + days*day, Value: 1}) // the journal cannot be flushed any more
 	before := tableBytes(s)
 
 	free = leastFree / 2
-	must(t, s.Expire(t.Context(), "a", Retention{Raw: 7, Minutes: 7, Hours: 7, Days: 7}, time.UnixMilli(someDay+days*day)))
+	require.OK(t, s.Expire(t.Context(), "a", Retention{Raw: 7, Minutes: 7, Hours: 7, Days: 7}, time.UnixMilli(someDay+days*day)))
 	s.users.Wait() // for the reclaimer
 	if after := tableBytes(s); after > before/4 {
 		t.Errorf("the tables had %d bytes, and have %d", before, after)
@@ -60,5 +61,5 @@ func TestImportsLeaveRoomForMessages(t *testing.T) {
 		t.Errorf("an import: %v", err)
 	}
 	_, err := s.Append(t.Context(), "a", readings, &Position{Offset: 1}) // it was acknowledged to its device
-	must(t, err)
+	require.OK(t, err)
 }

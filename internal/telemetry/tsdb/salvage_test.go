@@ -9,6 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // Whichever run of an export without an Outline is lost, the rest imports, and the Loss covers each missing reading.
@@ -21,9 +23,9 @@ func TestSalvage(t *testing.T) {
 			batch = append(batch, Reading{Name: names[i%2], Time: someDay + round*day + i*1000, Value: r.Float64()})
 		}
 		_, err := s.Append(t.Context(), "a", batch, nil)
-		must(t, err)
+		require.OK(t, err)
 		if round < 7 {
-			must(t, s.Flush(t.Context(), "a"))
+			require.OK(t, s.Flush(t.Context(), "a"))
 		}
 	}
 	times := func(s *Store, name Name) map[int64]bool {
@@ -36,14 +38,14 @@ func TestSalvage(t *testing.T) {
 				return nil
 			})
 		})
-		must(t, err)
+		require.OK(t, err)
 		return all
 	}
 	snapshot, err := s.Snapshot()
-	must(t, err)
+	require.OK(t, err)
 	defer snapshot.Close()
 	var export [][2][]byte
-	must(t, snapshot.Export("a")(func(k, v []byte) error {
+	require.OK(t, snapshot.Export("a")(func(k, v []byte) error {
 		export = append(export, [2][]byte{bytes.Clone(k), bytes.Clone(v)})
 		return nil
 	}))
@@ -51,7 +53,7 @@ func TestSalvage(t *testing.T) {
 	for first := range export {
 		end := first + 1 + r.IntN(3)
 		salvage, restored := NewSalvage("a", s.orgs["a"].sealer), open(t, vfs.NewMem())
-		must(t, restored.Import(t.Context(), "a", salvage.Filter(func(add func(k, v []byte) error) error {
+		require.OK(t, restored.Import(t.Context(), "a", salvage.Filter(func(add func(k, v []byte) error) error {
 			for i, record := range export {
 				if i == first {
 					salvage.Gap()
@@ -64,7 +66,7 @@ func TestSalvage(t *testing.T) {
 			}
 			return nil
 		})))
-		must(t, restored.Flush(t.Context(), "a"))
+		require.OK(t, restored.Flush(t.Context(), "a"))
 		checkSalvagedBytes(t, restored)
 		loss, gone := salvage.Loss(), 0
 		for _, name := range names {
@@ -103,13 +105,13 @@ func TestSalvage(t *testing.T) {
 func checkSalvagedBytes(t *testing.T, s *Store) {
 	t.Helper()
 	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: key("a", keyBlock), UpperBound: key("a", keyEnd)})
-	must(t, err)
+	require.OK(t, err)
 	var difference int64
 	for it.First(); it.Valid(); it.Next() {
 		difference -= int64(len(it.Key()) + len(it.Value()))
 	}
-	must(t, it.Close())
-	must(t, s.orgs["a"].walk(t.Context(), "", func(_ *pebble.Iterator, p *page, _ *head) error {
+	require.OK(t, it.Close())
+	require.OK(t, s.orgs["a"].walk(t.Context(), "", func(_ *pebble.Iterator, p *page, _ *head) error {
 		for _, c := range p.channels {
 			difference += c.bytes
 		}

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // BenchmarkFleet stores the events of 5,000 devices with 20 channels each, and flushes when that is due.
@@ -32,9 +34,9 @@ func BenchmarkFleet(b *testing.B) {
 			events++
 		}
 		_, err := s.Append(b.Context(), "a", batch, nil)
-		must(b, err)
+		require.OK(b, err)
 		if s.Unflushed() > s.FlushAt() {
-			must(b, s.Flush(b.Context(), "a"))
+			require.OK(b, s.Flush(b.Context(), "a"))
 		}
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(events*channels), "ns/reading")
@@ -45,17 +47,17 @@ func BenchmarkLatest(b *testing.B) {
 	s := open(b, vfs.NewMem())
 	batch := make([]Reading, 100_000)
 	for round := range int64(2) {
-		must(b, s.Flush(b.Context(), "a"))
+		require.OK(b, s.Flush(b.Context(), "a"))
 		for i := range batch {
 			at := someDay + round*minute
 			batch[i] = Reading{Name: Name{fmt.Sprint("meter:", i), "kw"}, Time: at, Arrived: at, Value: 1.5}
 		}
 		_, err := s.Append(b.Context(), "a", batch, nil)
-		must(b, err)
+		require.OK(b, err)
 	}
 	var sum float64
 	for b.Loop() {
-		must(b, s.Latest(b.Context(), "a", "kw", func(some []Latest) error {
+		require.OK(b, s.Latest(b.Context(), "a", "kw", func(some []Latest) error {
 			for i := range some {
 				sum += some[i].Last.Sum
 			}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // tracesByDay returns the traces of celsius. One that is not known is zero.
@@ -23,7 +25,7 @@ func tracesByDay(t *testing.T, s *Store) (all []Trace) {
 		}
 		return err
 	})
-	must(t, err)
+	require.OK(t, err)
 	return all
 }
 
@@ -45,12 +47,12 @@ func TestTracesOfShuffledReadingsSurviveExpiryAndRebuild(t *testing.T) {
 	random.Shuffle(len(readings), reflect.Swapper(readings))
 	for batch := range slices.Chunk(readings, 700) {
 		add(t, s, batch...)
-		must(t, s.Flush(t.Context(), "a"))
+		require.OK(t, s.Flush(t.Context(), "a"))
 	}
 	for _, keep := range coarser {
-		must(t, s.Expire(t.Context(), "a", keep, time.UnixMilli(110*day)))
+		require.OK(t, s.Expire(t.Context(), "a", keep, time.UnixMilli(110*day)))
 		o := s.orgs["a"]
-		must(t, o.rewrite(t.Context(), []int64{o.sources[celsius.Source][0].id}, rebuildHours))
+		require.OK(t, o.rewrite(t.Context(), []int64{o.sources[celsius.Source][0].id}, rebuildHours))
 		if got := tracesByDay(t, s); !slices.Equal(got, []Trace{want}) {
 			t.Errorf("%v: got %+v, want %+v", keep, got, want)
 		}
@@ -64,7 +66,7 @@ func TestLateReadingsJoinATrace(t *testing.T) {
 		s := open(t, vfs.NewMem())
 		expired := func(readings ...Reading) Trace {
 			add(t, s, readings...)
-			must(t, s.Expire(t.Context(), "a", keep, time.UnixMilli(110*day)))
+			require.OK(t, s.Expire(t.Context(), "a", keep, time.UnixMilli(110*day)))
 			return tracesByDay(t, s)[0]
 		}
 		expired(at(10, 100), at(20, 111), at(20, 110)) // a correction, which is no reset
@@ -104,7 +106,7 @@ func TestSizeOfTraces(t *testing.T) {
 			t.Errorf("%s: the block is too large, or does not start with what earlier releases read", kind.name)
 		}
 		got, err := decodeBlock(nil, minutes, with)
-		must(t, err)
+		require.OK(t, err)
 		for i, p := range want {
 			if p.Trace != nil {
 				p.Trace.Peaks = tidy(p.Trace.Peaks)

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 var weighStart = time.Date(2025, 10, 1, 0, 0, 0, 0, time.UTC).UnixMilli()
@@ -23,7 +25,7 @@ func storeOf(t testing.TB, parts ...[]Reading) *Store {
 	s := open(t, vfs.NewMem())
 	for _, part := range parts {
 		_, err := s.Append(t.Context(), "a", part, nil)
-		must(t, err)
+		require.OK(t, err)
 	}
 	return s
 }
@@ -33,7 +35,7 @@ func aggregated(t testing.TB, s *Store, from, to int64, g Grid) (got []Point) {
 		got, err = v.Aggregate(from, to, g, math.MaxInt)
 		return err
 	})
-	must(t, err)
+	require.OK(t, err)
 	return got
 }
 
@@ -72,7 +74,7 @@ func TestAveragesThatOthersHaveMet(t *testing.T) {
 			if math.Abs(got.WeightedMean()-x.want) > 1e-9 || got.Estimated {
 				t.Errorf("%s: got %v (estimated: %v), want %v", report, got.WeightedMean(), got.Estimated, x.want)
 			}
-			must(t, s.Flush(t.Context(), "a"))
+			require.OK(t, s.Flush(t.Context(), "a"))
 		}
 	}
 }
@@ -113,9 +115,9 @@ func TestAveragesByTimeAgainstAReference(t *testing.T) {
 		}
 	}
 	s := storeOf(t, early)
-	must(t, s.Flush(t.Context(), "a"))
+	require.OK(t, s.Flush(t.Context(), "a"))
 	_, err := s.Append(t.Context(), "a", late, nil)
-	must(t, err)
+	require.OK(t, err)
 	from, to := weighStart+2*day+7*minute, weighStart+42*day+11*hour+3*minute
 	check := func(stage string, detail int64, tolerance float64, grids ...Grid) {
 		t.Helper()
@@ -143,12 +145,12 @@ func TestAveragesByTimeAgainstAReference(t *testing.T) {
 	months := Grid{Step: day, Zone: "Europe/Berlin", Months: true}
 	long := []Grid{months, {Step: day, Zone: "Asia/Kolkata"}, {Step: 7 * day, Zone: "America/New_York"}}
 	check("readings", 1<<20, 0, append(long, Grid{Step: hour})...)
-	must(t, s.Flush(t.Context(), "a"))
+	require.OK(t, s.Flush(t.Context(), "a"))
 	check("too many readings", int64(len(readings))*3/4, 0.05, long...)
 	end := time.UnixMilli(weighStart + 50*day)
-	must(t, s.Expire(t.Context(), "a", Retention{1, 100, 100, 100}, end))
+	require.OK(t, s.Expire(t.Context(), "a", Retention{1, 100, 100, 100}, end))
 	check("minutes", 1<<20, 0.001, long...)
-	must(t, s.Expire(t.Context(), "a", Retention{1, 1, 100, 100}, end))
+	require.OK(t, s.Expire(t.Context(), "a", Retention{1, 1, 100, 100}, end))
 	check("hours", 1<<20, 0.5, months) // where the plain average is off by 300%
 
 	if got := aggregated(t, s, from, to, months); len(got) != 2 || got[1].At().Format(time.RFC3339) != "2025-10-31T23:00:00Z" {
@@ -165,10 +167,10 @@ func BenchmarkYear(b *testing.B) {
 			batch[i].Value = float64(i % 7)
 		}
 		_, err := s.Append(b.Context(), "a", batch, nil)
-		must(b, err)
-		must(b, s.Flush(b.Context(), "a"))
+		require.OK(b, err)
+		require.OK(b, s.Flush(b.Context(), "a"))
 	}
-	must(b, s.Expire(b.Context(), "a", Retention{90, 400, 1830, 36500}, time.UnixMilli(weighStart+365*day)))
+	require.OK(b, s.Expire(b.Context(), "a", Retention{90, 400, 1830, 36500}, time.UnixMilli(weighStart+365*day)))
 	for name, weigh := range map[string]*Weighing{"plain": nil, "by time": {Until: endOfTime, Detail: 300_000}} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {

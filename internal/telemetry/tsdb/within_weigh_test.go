@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // An average by time takes no value from beyond the border of its view, and is cut like any other.
@@ -15,7 +17,7 @@ func TestWithinWeighsOnlyItsOwnReadings(t *testing.T) {
 		readings = append(readings, Reading{Name: celsius, Time: start + int64(i)*10*minute, Value: value})
 	}
 	_, err := s.Append(t.Context(), "a", readings, nil)
-	must(t, err)
+	require.OK(t, err)
 	for _, grid := range []Grid{{Step: hour}, {Step: day, Zone: "UTC", Months: true}, {Step: hour, Exact: true}} {
 		grid.Weigh = &Weighing{Until: start + day, Detail: 1000, Hold: Forever}
 		_, err = s.Read(t.Context(), "a", celsius, func(v View) error {
@@ -25,6 +27,6 @@ func TestWithinWeighsOnlyItsOwnReadings(t *testing.T) {
 			}
 			return err
 		})
-		must(t, err)
+		require.OK(t, err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/operations/personal"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -36,7 +37,7 @@ func (e erasures) invite(org, email string) (code string) {
 
 func (e erasures) join(code, name string) caller {
 	token, _, err := e.registry.People.Enter(e.t.Context(), secret.New(code), name, "cli", "192.0.2.7", "test")
-	must(e.t, err)
+	require.OK(e.t, err)
 	return func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+token.Reveal()) }
 }
 
@@ -85,11 +86,11 @@ func TestAnAddressCanBeUsedAgainDuringItsErasure(t *testing.T) {
 		t.Fatal(err)
 	}
 	code := e.invite(e.org, "ann@example.com")
-	must(t, e.finish())
+	require.OK(t, e.finish())
 	e.join(code, "Ann Other")
 	e.shows("/audit?org="+e.org, "Ann Lee", false)
 	e.shows("/audit?org="+e.org, "ann@", true)
-	must(t, e.record.Verify(t.Context()))
+	require.OK(t, e.record.Verify(t.Context()))
 }
 
 func TestDamageElsewhereStopsNeitherExportNorErasure(t *testing.T) {
@@ -97,7 +98,7 @@ func TestDamageElsewhereStopsNeitherExportNorErasure(t *testing.T) {
 	e.invite("plain1", "bob@example.com")
 	ann := e.join(e.invite(e.org, "ann@example.com"), "Ann Lee")
 	change := func(query string) {
-		must(t, e.db.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
+		require.OK(t, e.db.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
 			_, err := tx.ExecContext(t.Context(), query)
 			return err
 		}))
@@ -112,5 +113,5 @@ func TestDamageElsewhereStopsNeitherExportNorErasure(t *testing.T) {
 	}
 	e.shows("/audit?org="+e.org, "ann@", false)
 	change(`DELETE FROM invitation WHERE org = 'plain1'`)
-	must(t, e.finish())
+	require.OK(t, e.finish())
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 )
 
@@ -21,7 +22,7 @@ func TestExportAndDeleteAccounts(t *testing.T) {
 	}
 	join := func(name, role string) caller {
 		token, _, err := f.registry.People.Enter(t.Context(), secret.New(invite(org, name+"@example.com", role)), name+" Lee", "cli", "192.0.2.7", "test")
-		must(t, err)
+		require.OK(t, err)
 		return func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+token.Reveal()) }
 	}
 	olga, ann, bob := join("olga", "owner"), join("ann", "manager"), join("bob", "manager")
@@ -31,13 +32,13 @@ func TestExportAndDeleteAccounts(t *testing.T) {
 
 	file := f.ask(t, olga, "GET", "/api/v1/me/export", nil).is(t, 200).body
 	archive, err := zip.NewReader(bytes.NewReader(file), int64(len(file)))
-	must(t, err)
+	require.OK(t, err)
 	var all strings.Builder
 	for _, entry := range archive.File {
 		r, err := entry.Open()
-		must(t, err)
+		require.OK(t, err)
 		_, err = io.Copy(&all, r)
-		must(t, err)
+		require.OK(t, err)
 	}
 	exported := map[string]bool{
 		"olga@example.com": true, "192.0.2.7": true, "invitation.create": true,
@@ -69,7 +70,7 @@ func TestExportAndDeleteAccounts(t *testing.T) {
 	if named || !strings.Contains(log, `"pseudonym":"deleted person`) || !strings.Contains(log, "bob@") {
 		t.Errorf("the audit log after the deletion: %s", log)
 	}
-	must(t, f.record.Verify(t.Context()))
+	require.OK(t, f.record.Verify(t.Context()))
 
 	join("carl", "manager")
 	f.ask(t, olga, "POST", "/api/v1/people/carl@example.com/delete", none).is(t, 200)

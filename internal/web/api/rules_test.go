@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/web/api"
 )
 
@@ -154,7 +155,7 @@ func TestMetadataKeepsItsDigitsAndOtherKeys(t *testing.T) {
 	f.ask(t, merging, "PATCH", device, `{"metadata": {"hold": null, "site": {"name": "a"}}}`).is(t, 200)
 	c := client.Client{Server: f.url, Token: f.token, HTTP: f.client}
 	d, err := c.GetDevice(t.Context(), org, "sensor", "sensor-1")
-	must(t, err)
+	require.OK(t, err)
 	want := map[string]any{"iccid": json.Number("89490200001234567891"), "site": map[string]any{"floor": 2.0, "name": "a"}}
 	if !reflect.DeepEqual(d.Metadata, want) {
 		t.Errorf("got %#v", d.Metadata)

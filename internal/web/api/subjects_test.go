@@ -3,6 +3,8 @@ package api_test
 import (
 	"encoding/json"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestEveryRouteHasItsSubject(t *testing.T) {
@@ -14,9 +16,7 @@ func TestEveryRouteHasItsSubject(t *testing.T) {
 	for path, methods := range document.Paths {
 		for _, raw := range methods {
 			var operation struct{ Tags []string }
-			if err := json.Unmarshal(raw, &operation); err != nil {
-				t.Fatal(err)
-			}
+			require.OK(t, json.Unmarshal(raw, &operation))
 			if len(operation.Tags) != 1 || operation.Tags[0] == "" {
 				t.Errorf("%s has no subject; declare its Routes and Subject in the resources.go of its service", path)
 				continue

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // A zeroSchema is what decides the fate of a field's zero value.
@@ -80,7 +82,7 @@ func TestExplicitZerosSurvive(t *testing.T) {
 	}
 	start(t).ask(t, anonymous, "GET", "/api/v1/openapi.json", nil).is(t, 200).into(t, &doc)
 	types, err := os.ReadFile("../../../client/types.go")
-	must(t, err)
+	require.OK(t, err)
 	omitted := map[string]bool{} // by Type.Field
 	for line := range said(types) {
 		words := strings.Fields(line)

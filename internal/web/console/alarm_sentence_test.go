@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 )
 
@@ -39,7 +40,7 @@ func TestRuleTellsAnAddress(t *testing.T) {
 	f.withReading(t)
 	contacts := func() []*alert.Recipient {
 		all, err := f.alerts.Contacts(t.Context(), f.admin, f.first.Org.ID)
-		must(t, err)
+		require.OK(t, err)
 		return all
 	}
 	before := len(contacts())
@@ -66,7 +67,7 @@ func TestRuleTellsAnAddress(t *testing.T) {
 
 	// A pager's address is its key, so it is not for everybody who sees alarms.
 	_, err := f.alerts.SetEmails(t.Context(), f.admin, f.first.Org.ID, []string{"pager-key@example.com"})
-	must(t, err)
+	require.OK(t, err)
 	f.becomes(t, f.first.Org.ID, "viewer")
 	for _, path := range []string{"/alarms?", "/contacts?", "/alarms/explain?rule=A&device=sensor-1&"} {
 		f.page(t, path).says(t, alert.AddressPrefix).omits(t, "ann@example.com").omits(t, "pager-key")

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
@@ -20,9 +21,9 @@ func (f *fixture) withReading(t *testing.T) {
 	_, err := f.alarms.History.Store.Append(t.Context(), org, []tsdb.Reading{
 		{Name: tsdb.Name{Source: "sensor:sensor-1", Channel: "celsius"}, Time: now, Arrived: now, Value: 10.5},
 	}, nil)
-	must(t, err)
+	require.OK(t, err)
 	_, err = f.alarms.History.Configure(t.Context(), f.admin, org, history.Change{Enabled: new(true)})
-	must(t, err)
+	require.OK(t, err)
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)
@@ -73,7 +74,7 @@ func TestAlarmPages(t *testing.T) {
 
 	// Acknowledging the alert acknowledges the alarm, which stays on the overview.
 	alerts, err := f.alerts.Alerts(t.Context(), f.admin, f.first.Org.ID, "", "", 10)
-	must(t, err)
+	require.OK(t, err)
 	f.post(t, "/alerts", url.Values{"org": {org}, "id": {alerts[0].ID}, "state": {"acknowledged"}}).is(t, http.StatusSeeOther)
 	get(page).says(t, "acknowledged, medium").says(t, "the reading was 10.5")
 	get("/?org="+org).says(t, "· acknowledged").says(t, page)

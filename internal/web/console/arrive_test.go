@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/net/html"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 )
 
@@ -19,7 +20,7 @@ var pageRoute = regexp.MustCompile(`"GET (/[^"]*)", s\.(person|fileFor)\(`)
 func (f *fixture) personalAddresses(t *testing.T) map[string]bool {
 	t.Helper()
 	source, err := os.ReadFile("routes.go")
-	must(t, err)
+	require.OK(t, err)
 	all := map[string]bool{}
 	for _, m := range pageRoute.FindAllStringSubmatch(string(source), -1) {
 		path := regexp.MustCompile(`\{\w+\}`).ReplaceAllString(strings.TrimSuffix(m[1], "{$}"), "x")
@@ -76,7 +77,7 @@ func TestPagesThatAnotherSiteCanOpenChangeNothing(t *testing.T) {
 	f.signIn(t)
 	latest := func() int64 {
 		records, _, err := f.record.Search(t.Context(), audit.Scope{All: true}, audit.Filter{}, audit.Page{Limit: 1})
-		must(t, err)
+		require.OK(t, err)
 		return records[0].Seq
 	}
 	before := latest()

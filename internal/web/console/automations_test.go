@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/automation"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
@@ -45,15 +46,15 @@ func TestAutomationPagesSayWhatIsSwitchedOff(t *testing.T) {
 	f.signIn(t)
 	ctx, org, service := t.Context(), f.first.Org.ID, f.services.Automations
 	_, err := f.alarms.History.Configure(ctx, f.admin, org, history.Change{Enabled: new(true)})
-	must(t, err)
+	require.OK(t, err)
 	_, err = f.alarms.Create(ctx, f.admin, org, alarm.Rule{Name: "Door", Channel: "door", Equals: "ajar"})
-	must(t, err)
+	require.OK(t, err)
 	x, err := service.Create(ctx, f.admin, org, automation.Definition{
 		Name: "lamp", OnAlarm: "Door", State: `{"on":true}`, UntilCleared: `{"on":false}`, Type: "sensor",
 	})
-	must(t, err)
+	require.OK(t, err)
 	run, err := service.Start(ctx, f.admin, org, x.ID, "", false)
-	must(t, err)
+	require.OK(t, err)
 	working, stop := context.WithTimeout(ctx, time.Minute)
 	var worker sync.WaitGroup
 	worker.Go(func() { service.Run(working) })
@@ -62,7 +63,7 @@ func TestAutomationPagesSayWhatIsSwitchedOff(t *testing.T) {
 	}
 	stop()
 	worker.Wait()
-	must(t, err)
+	require.OK(t, err)
 
 	one := "/automations/" + x.ID
 	checkPage(t, "paused", f.postQuery(t, one, "do=pause").is(t, 200).says(t, "switches off the devices").body)

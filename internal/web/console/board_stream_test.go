@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/people"
@@ -29,7 +30,7 @@ func withTable(t *testing.T) (*fixture, string) {
 		{Kind: dashboard.KindText, Text: "one\n\nevent: bye\ndata: two"},
 	}}
 	stored, err := f.services.Dashboards.Create(t.Context(), f.admin, f.first.Org.ID, d, dashboard.Sharing{Audience: dashboard.Org})
-	must(t, err)
+	require.OK(t, err)
 	return f, stored.ID
 }
 
@@ -38,9 +39,9 @@ func (f *fixture) followBoard(t *testing.T, path string) func(name string) answe
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Second) // less than an idle feed waits
 	t.Cleanup(cancel)
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, f.url+path+"&live", nil)
-	must(t, err)
+	require.OK(t, err)
 	response, err := f.client.Do(r) //nolint:bodyclose // closed with the test
-	must(t, err)
+	require.OK(t, err)
 	t.Cleanup(func() { _ = response.Body.Close() })
 	lines := bufio.NewScanner(response.Body)
 	return func(name string) answer {
@@ -69,23 +70,23 @@ func TestBoardIsSharedOnlyWithEqualRights(t *testing.T) {
 	f.followBoard(t, path)("board").says(t, first.body) // with the same time of reading
 
 	jar, err := cookiejar.New(nil)
-	must(t, err)
+	require.OK(t, err)
 	ownersJar := f.client.Jar
 	_, err = f.registry.Devices.CreateGroup(ctx, f.admin, records.Group{Org: org, ID: "hall"})
-	must(t, err)
+	require.OK(t, err)
 	inside := []records.DeviceName{{Type: "sensor", ID: "sensor-1"}}
-	must(t, f.registry.Devices.ChangeGroupDevices(ctx, f.admin, org, "hall", inside, nil))
+	require.OK(t, f.registry.Devices.ChangeGroupDevices(ctx, f.admin, org, "hall", inside, nil))
 	invitation := people.Invitation{Org: org, Email: "ann@example.com", Role: "viewer", Limited: true, Groups: []string{"hall"}}
 	_, code, err := f.registry.People.Invite(ctx, f.admin, invitation, 0)
-	must(t, err)
+	require.OK(t, err)
 	f.client.Jar = jar
 	f.post(t, "/join/"+code.Reveal(), url.Values{"new": {"yes"}, "name": {"Ann"}}).is(t, http.StatusSeeOther)
 	ann := f.followBoard(t, path)
 	ann("board").says(t, "sensor-1").omits(t, "outside").omits(t, "data-version")
 
-	must(t, f.registry.Devices.ChangeGroupDevices(ctx, f.admin, org, "hall", nil, inside))
+	require.OK(t, f.registry.Devices.ChangeGroupDevices(ctx, f.admin, org, "hall", nil, inside))
 	ann("board").omits(t, "sensor-1")
-	must(t, f.services.Dashboards.Delete(ctx, f.admin, org, id))
+	require.OK(t, f.services.Dashboards.Delete(ctx, f.admin, org, id))
 	ann("bye").says(t, "not found")
 
 	f.client.Jar = ownersJar
@@ -103,15 +104,15 @@ func TestBoardIsClearedWhenRightsChange(t *testing.T) {
 	next := f.followBoard(t, "/dashboards/panels?org="+string(f.first.Org.ID)+"&id="+id)
 	next("board").says(t, "data-version")
 	all, _, err := f.registry.Members.Members(t.Context(), f.admin, f.first.Org.ID, iam.Page{})
-	must(t, err)
+	require.OK(t, err)
 	ann := all[slices.IndexFunc(all, func(m records.Member) bool { return m.Role == "manager" })]
 	_, err = f.registry.Members.SetMember(t.Context(), f.admin, f.first.Org.ID, ann.Person, members.MemberChange{Role: new("viewer")})
-	must(t, err)
+	require.OK(t, err)
 	next("clear")
 	next("board").omits(t, "data-version")
 	soon := members.MemberChange{Expires: new(time.Now().Add(4 * time.Second))} // after the read that this change causes
 	_, err = f.registry.Members.SetMember(t.Context(), f.admin, f.first.Org.ID, ann.Person, soon)
-	must(t, err)
+	require.OK(t, err)
 	next("bye")
 }
 
@@ -140,7 +141,7 @@ func TestEmbeddedLink(t *testing.T) {
 	next("board").omits(t, "/devices/one")
 	f.followBoard(t, plain+"?part=panels")("board").omits(t, embedded)
 	links, err := f.services.Dashboards.Links(t.Context(), f.admin, org, id)
-	must(t, err)
-	must(t, f.services.Dashboards.WithdrawLink(t.Context(), f.admin, org, links[0].ID))
+	require.OK(t, err)
+	require.OK(t, f.services.Dashboards.WithdrawLink(t.Context(), f.admin, org, links[0].ID))
 	next("bye").says(t, "revoked")
 }

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/operations/orgconfig"
 )
@@ -31,7 +32,7 @@ func TestPagesShowWhatComesFromFiles(t *testing.T) {
 	in := orgconfig.Input{Files: map[string]string{"<b>.yaml": configurationFile}}
 	for range 20 { // one call may make only some of the changes
 		plan, err := f.services.Configuration.Plan(t.Context(), f.admin, org, in)
-		must(t, err)
+		require.OK(t, err)
 		if len(plan.Mistakes) > 0 {
 			t.Fatal(plan.Mistakes)
 		}
@@ -43,7 +44,7 @@ func TestPagesShowWhatComesFromFiles(t *testing.T) {
 			ids = append(ids, change.ID)
 		}
 		_, err = f.services.Configuration.Apply(t.Context(), func() (iam.Actor, error) { return f.admin, nil }, org, in, ids)
-		must(t, err)
+		require.OK(t, err)
 	}
 
 	const badge = "from &lt;b&gt;.yaml"

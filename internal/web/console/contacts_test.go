@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // Somebody adds a webhook, sends a test, sees what came of it, and sends it again.
@@ -57,14 +59,12 @@ func TestWebhooks(t *testing.T) {
 	ended := make(chan struct{})
 	go func() { defer close(ended); f.alerts.Run(ctx) }()
 	defer func() { stop(); <-ended }()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
+	shown := require.Poll(time.Minute, func() bool {
 		a = f.do(t, "GET", delivery+"?org="+org).is(t, 200)
-		if strings.Contains(a.body, "certificate is not trusted") {
-			break
-		}
-		if time.Now().After(end) {
-			t.Fatalf("no attempt is shown: %s", a.body)
-		}
+		return strings.Contains(a.body, "certificate is not trusted")
+	})
+	if !shown {
+		t.Fatalf("no attempt is shown: %s", a.body)
 	}
 	checkPage(t, "delivery", a.body)
 	post(delivery).is(t, http.StatusSeeOther)
@@ -95,7 +95,7 @@ func (f *fixture) page(t *testing.T, path string) answer {
 func (f *fixture) postQuery(t *testing.T, path, query string) answer {
 	t.Helper()
 	values, err := url.ParseQuery(query + "&org=" + string(f.first.Org.ID))
-	must(t, err)
+	require.OK(t, err)
 	return f.post(t, path, values)
 }
 
@@ -119,11 +119,11 @@ func TestContactForms(t *testing.T) {
 		}
 		page := f.postQuery(t, "/contacts/new", fields).is(t, http.StatusSeeOther).header.Get("Location")
 		before, err := f.alerts.Contact(t.Context(), f.admin, f.first.Org.ID, format)
-		must(t, err)
+		require.OK(t, err)
 		f.page(t, page+"&").omits(t, token)
 		f.submitExamples(t, page, "where=&hours=&events=")
 		after, err := f.alerts.Contact(t.Context(), f.admin, f.first.Org.ID, format)
-		must(t, err)
+		require.OK(t, err)
 		if !reflect.DeepEqual(before.Contact, after.Contact) {
 			t.Errorf("saving the form as it is turns %+v into %+v", before.Contact, after.Contact)
 		}
@@ -177,7 +177,7 @@ func TestRulePolicyForm(t *testing.T) {
 	f.submitExamples(t, next, "where=&hours=08:00-17:00 UTC")
 	f.postQuery(t, "/alarm-rule", rule).is(t, http.StatusSeeOther)
 	rules, err := f.alarms.Rules(t.Context(), f.admin, f.first.Org.ID)
-	must(t, err)
+	require.OK(t, err)
 	if got := fmt.Sprint(rules[0].Policy); got != "{[cook] [15m:cook 1h30m:cook] 08:00-17:00 UTC}" {
 		t.Errorf("the policy is %s", got)
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -30,7 +31,7 @@ func (f *fixture) walk(t *testing.T) map[string]string {
 	for queue := []string{"/"}; len(queue) > 0; queue = queue[1:] {
 		address := queue[0]
 		u, err := url.Parse(address)
-		must(t, err)
+		require.OK(t, err)
 		kind := u.Path + " " + u.Query().Get("show")
 		if seen[kind] || notPages.MatchString(address) {
 			continue
@@ -58,22 +59,22 @@ func (f *fixture) withBakery(t *testing.T) string {
 	ctx, org := t.Context(), f.first.Org.ID
 	f.withReading(t)
 	_, err := f.registry.Devices.DescribeDevice(ctx, f.admin, org, "sensor", "sensor-1", records.DetailsChange{Info: []byte(`{"description":"Big freezer"}`)})
-	must(t, err)
+	require.OK(t, err)
 	_, err = f.registry.Devices.CreateGroup(ctx, f.admin, records.Group{Org: org, ID: "backerei", Name: "Bäckerei Müller"})
-	must(t, err)
-	must(t, f.registry.Devices.ChangeGroupDevices(ctx, f.admin, org, "backerei", []records.DeviceName{{Type: "sensor", ID: "sensor-1"}}, nil))
+	require.OK(t, err)
+	require.OK(t, f.registry.Devices.ChangeGroupDevices(ctx, f.admin, org, "backerei", []records.DeviceName{{Type: "sensor", ID: "sensor-1"}}, nil))
 	for _, rule := range []alarm.Rule{{Name: "Of the group", Group: "backerei"}, {Name: "Of the device", Source: "sensor:sensor-1"}} {
 		rule.Channel, rule.Above = "celsius", new(80.0)
 		_, err = f.alarms.Create(ctx, f.admin, org, rule)
-		must(t, err)
+		require.OK(t, err)
 	}
 	panel := dashboard.Panel{Kind: dashboard.KindValue, Sources: []dashboard.PanelSource{{Type: "sensor", Channel: "celsius"}}}
 	definition := dashboard.Definition{Name: "Cold chain", Panels: []dashboard.Panel{panel}}
 	_, err = f.services.Dashboards.Create(ctx, f.admin, org, definition, dashboard.Sharing{Audience: dashboard.Org})
-	must(t, err)
+	require.OK(t, err)
 	_, code, err := f.registry.People.Invite(ctx, f.admin,
 		people.Invitation{Org: org, Email: "ann@example.com", Role: "viewer", Limited: true, Groups: []string{"backerei"}}, 0)
-	must(t, err)
+	require.OK(t, err)
 	return code.Reveal()
 }
 
@@ -111,9 +112,9 @@ func TestPagesShowNames(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
 	_, _, err := f.registry.People.Enter(t.Context(), secret.New(f.withBakery(t)), "Ann", people.ForConsole, "", "")
-	must(t, err)
+	require.OK(t, err)
 	_, err = f.alerts.SetEmails(t.Context(), f.admin, f.first.Org.ID, []string{"desk@example.com"})
-	must(t, err)
+	require.OK(t, err)
 	f.do(t, "GET", "/contacts").says(t, ">desk@example.com</a>")
 	f.do(t, "GET", "/alarms").says(t, "desk@example.com").omits(t, ">address-")
 	uuid := regexp.MustCompile(`.{0,30}[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}`)

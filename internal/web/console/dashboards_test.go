@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -20,13 +21,13 @@ func (f *fixture) upload(t *testing.T, path, field, content string, values url.V
 	var body bytes.Buffer
 	form := multipart.NewWriter(&body)
 	for name := range values {
-		must(t, form.WriteField(name, values.Get(name)))
+		require.OK(t, form.WriteField(name, values.Get(name)))
 	}
 	file, err := form.CreateFormFile(field, "file")
-	must(t, err)
+	require.OK(t, err)
 	_, err = file.Write([]byte(content))
-	must(t, err)
-	must(t, form.Close())
+	require.OK(t, err)
+	require.OK(t, form.Close())
 	return f.send(t, "POST", path, &body, "Content-Type", form.FormDataContentType())
 }
 
@@ -34,7 +35,7 @@ func (f *fixture) upload(t *testing.T, path, field, content string, values url.V
 func (f *fixture) importDashboard(t *testing.T, file string) string {
 	t.Helper()
 	page, err := url.Parse(f.upload(t, "/dashboards", "file", file, url.Values{"do": {"import"}}).is(t, http.StatusSeeOther).header.Get("Location"))
-	must(t, err)
+	require.OK(t, err)
 	return page.Query().Get("id")
 }
 
@@ -53,7 +54,7 @@ func TestPanelsOfExtremeValues(t *testing.T) {
 	const markup = `<img src=x onerror="alert(1)">`
 	readings = append(readings, tsdb.Reading{Name: tsdb.Name{Source: "sensor:sensor-1", Channel: markup}, Time: time.Now().UnixMilli() - 1000, Text: markup})
 	_, err := f.readings.Append(t.Context(), f.first.Org.ID, readings, nil)
-	must(t, err)
+	require.OK(t, err)
 
 	sources := fmt.Sprintf(`{"channel": "huge"}, {"channel": "tiny"}, {"channel": "flat"}, {"channel": "negative"}, {"channel": %q}`, markup)
 	panels := []string{fmt.Sprintf(`{"kind": "text", "title": %[1]q, "text": %[1]q}`, markup)}

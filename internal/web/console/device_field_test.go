@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/net/html"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
@@ -18,10 +19,10 @@ func (f *fixture) withNamesakes(t *testing.T) {
 	t.Helper()
 	f.sensors(t, "twin")
 	_, err := f.registry.Devices.CreateDeviceType(t.Context(), f.admin, records.DeviceType{Org: f.first.Org.ID, ID: "pump", Class: records.ClassDevice})
-	must(t, err)
+	require.OK(t, err)
 	made, err := f.registry.Devices.CreateDevices(t.Context(), f.admin, f.first.Org.ID, []devices.NewDevice{{Device: records.Device{Type: "pump", ID: "twin"}}})
-	must(t, err)
-	must(t, made[0].Err)
+	require.OK(t, err)
+	require.OK(t, made[0].Err)
 	f.postQuery(t, "/devices/edit", "type=pump&id=twin&description=Bakery+freezer").is(t, http.StatusSeeOther)
 	f.postQuery(t, "/groups", "group=muller&name=Bäckerei+Müller").is(t, http.StatusSeeOther)
 	f.postQuery(t, "/groups/one/add", "group=muller&devices=sensor-1").is(t, http.StatusSeeOther)
@@ -96,7 +97,7 @@ func TestFieldForDevicesStaysWithinGroups(t *testing.T) {
 	f.withNamesakes(t)
 	namesake := records.Device{Type: "pump", ID: "sensor-1"}
 	_, err := f.registry.Devices.CreateDevices(t.Context(), f.admin, f.first.Org.ID, []devices.NewDevice{{Device: namesake}})
-	must(t, err)
+	require.OK(t, err)
 	f.joinHall(t, "manager")
 	const command = "/devices/jobs/commands"
 	f.postQuery(t, command, "name=on&devices=sensor-1").is(t, http.StatusSeeOther)
@@ -114,8 +115,8 @@ func TestIDWithColonsNeedsNoType(t *testing.T) {
 	f.post(t, "/devices/types/make", form).is(t, http.StatusSeeOther)
 	f.post(t, "/groups", form).is(t, http.StatusSeeOther)
 	made, err := f.registry.Devices.CreateDevices(t.Context(), f.admin, org, []devices.NewDevice{{Device: records.Device{Type: "plug", ID: "aa:bb:cc"}}})
-	must(t, err)
-	must(t, made[0].Err)
+	require.OK(t, err)
+	require.OK(t, made[0].Err)
 	next := f.post(t, "/groups/one/add", form).is(t, http.StatusSeeOther).header.Get("Location")
 	f.do(t, "GET", next).says(t, ">aa:bb:cc</a>")
 }
@@ -126,7 +127,7 @@ func TestRuleOfADeletedDeviceCanBeSaved(t *testing.T) {
 	f.withReading(t)
 	const rule = "name=Warm&channel=celsius&is=above&value=8&devices="
 	f.postQuery(t, "/alarms", rule+"sensor-1").is(t, http.StatusSeeOther)
-	must(t, f.registry.Devices.DeleteDevice(t.Context(), f.admin, f.first.Org.ID, "sensor", "sensor-1"))
+	require.OK(t, f.registry.Devices.DeleteDevice(t.Context(), f.admin, f.first.Org.ID, "sensor", "sensor-1"))
 	f.page(t, "/alarm-rule?name=Warm&").says(t, `value="sensor:sensor-1"`)
 	f.postQuery(t, "/alarm-rule", rule+"sensor:sensor-1&delay=1+min").is(t, http.StatusSeeOther)
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/csvsheet"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/device/inventory"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -42,7 +43,7 @@ func TestDownloadDevices(t *testing.T) {
 		a.Scoped = pages > 4
 		return a, nil
 	}
-	must(t, errors.Join(r.WriteDevices(t.Context(), out, inventory.Filter{}, nil), out.Flush()))
+	require.OK(t, errors.Join(r.WriteDevices(t.Context(), out, inventory.Filter{}, nil), out.Flush()))
 	if strings.Count(file.String(), "\r\n") != 4 {
 		t.Errorf("three pages give %q", file.String())
 	}
@@ -70,12 +71,12 @@ func TestDownloadHistory(t *testing.T) {
 		{Name: name("count"), Time: at.UnixMilli(), Value: 1234567890123456},
 		{Name: name("note"), Time: at.UnixMilli(), Text: "=1+1"},
 	}, nil)
-	must(t, err)
+	require.OK(t, err)
 	path := "/devices/history.csv?device=sensor:sensor-1&org=" + string(org)
 	row := at.Format(time.DateTime) + ",sensor:sensor-1,celsius,-4.123456789,°C," + at.Format("2006-01-02T15:04:05") + ".25Z,\r\n"
 	f.do(t, "GET", path+"&range=6h").is(t, 200).says(t, row).says(t, `"=""1234567890123456"""`).says(t, ",'=1+1,").omits(t, "99.5")
 	f.do(t, "GET", path+"&range=1y").says(t, "99.5").omits(t, "expired")
-	must(t, f.readings.Expire(t.Context(), org, tsdb.Retention{Raw: 30, Minutes: 90, Hours: 900, Days: 900}, time.Now()))
+	require.OK(t, f.readings.Expire(t.Context(), org, tsdb.Retention{Raw: 30, Minutes: 90, Hours: 900, Days: 900}, time.Now()))
 	f.do(t, "GET", path+"&range=1y").says(t, "celsius,,,,Readings older than").omits(t, "count,,,,").omits(t, "99.5").says(t, "4711.5")
 }
 
@@ -86,9 +87,9 @@ func TestFailedDownloadIsNotAFile(t *testing.T) {
 	}))
 	defer s.Close()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.URL, nil)
-	must(t, err)
+	require.OK(t, err)
 	response, err := s.Client().Do(r)
-	must(t, err)
+	require.OK(t, err)
 	defer func() { _ = response.Body.Close() }()
 	if _, err := io.ReadAll(response.Body); err == nil {
 		t.Error("the answer ends like a whole file")

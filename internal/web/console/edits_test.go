@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/net/html"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -68,7 +69,7 @@ func optionValue(option *html.Node) string {
 func (a answer) editForms(t *testing.T) (all []openForm) {
 	t.Helper()
 	page, err := html.Parse(strings.NewReader(a.body))
-	must(t, err)
+	require.OK(t, err)
 	for n := range page.Descendants() {
 		if _, edits := attribute(n, "data-edits"); !edits {
 			continue
@@ -142,14 +143,14 @@ func TestConflictNamesTheColleague(t *testing.T) {
 	f.signIn(t)
 	ctx, org := t.Context(), f.first.Org.ID
 	_, err := f.registry.Devices.CreateGroup(ctx, f.admin, records.Group{Org: org, ID: "hall"})
-	must(t, err)
+	require.OK(t, err)
 	old := f.open(t, "/groups/one?group=hall&org="+string(org), "name")
 	colleague := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: f.joined(t, "Bea Brandt", rbac.Manager)}}
 	_, err = f.registry.Devices.DescribeGroup(ctx, colleague, records.Group{Org: org, ID: "hall", Name: "Great hall"})
-	must(t, err)
+	require.OK(t, err)
 	f.save(t, old, "name", "Small hall").is(t, http.StatusConflict).says(t, "Bea Brandt").says(t, "It is now: Great hall")
 
-	must(t, f.registry.Devices.DeleteGroup(ctx, colleague, org, "hall"))
+	require.OK(t, f.registry.Devices.DeleteGroup(ctx, colleague, org, "hall"))
 	f.save(t, old, "name", "Small hall").is(t, http.StatusConflict).says(t, "was deleted")
 }
 
@@ -188,12 +189,12 @@ var writesOnlyWhatIsTyped = []string{"/limits", "/limits/client", "/dashboards/e
 func TestEveryFormThatSavesIsProtected(t *testing.T) {
 	t.Parallel()
 	pages, err := filepath.Glob("templates/*.html")
-	must(t, err)
+	require.OK(t, err)
 	parts, err := filepath.Glob("templates/parts/*.html")
-	must(t, err)
+	require.OK(t, err)
 	for _, name := range append(pages, parts...) {
 		source, err := os.ReadFile(name)
-		must(t, err)
+		require.OK(t, err)
 		for _, form := range templateForm.FindAllString(string(source), -1) {
 			protected := strings.Contains(form, "data-edits") || strings.Contains(form, `name="version"`)
 			exempt := slices.ContainsFunc(writesOnlyWhatIsTyped, func(action string) bool { return strings.Contains(form, `action="`+action+`"`) })

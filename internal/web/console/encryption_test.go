@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/people"
 )
 
@@ -22,7 +23,7 @@ func TestKeyPages(t *testing.T) {
 
 	// An owner who does not administer the server.
 	_, code, err := f.registry.People.Invite(t.Context(), f.admin, people.Invitation{Org: f.first.Org.ID, Email: "ann@example.com", Role: "owner"}, 0)
-	must(t, err)
+	require.OK(t, err)
 	f.do(t, "POST", "/sign-out").is(t, http.StatusSeeOther)
 	f.post(t, "/join/"+code.Reveal(), url.Values{"new": {"yes"}, "name": {"Ann"}}).is(t, http.StatusSeeOther)
 	f.do(t, "GET", "/server/keys").is(t, http.StatusForbidden)

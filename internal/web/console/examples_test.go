@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/net/html"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 )
@@ -69,9 +70,9 @@ func fillIn(form *html.Node) filledForm {
 func (f *fixture) submitExamples(t *testing.T, page, more string) (tried []string) {
 	t.Helper()
 	document, err := html.Parse(strings.NewReader(f.do(t, "GET", page).is(t, http.StatusOK).body))
-	must(t, err)
+	require.OK(t, err)
 	extra, err := url.ParseQuery(more)
-	must(t, err)
+	require.OK(t, err)
 	for n := range document.Descendants() {
 		if n.Type != html.ElementNode || n.Data != "form" {
 			continue
@@ -103,7 +104,7 @@ func TestEveryExampleWorks(t *testing.T) {
 	f.withReading(t)
 	firmware := artifact.Artifact{Org: f.first.Org.ID, Name: "firmware", Version: "2.4.0", Size: 1, SHA256: fmt.Sprintf("%x", sha256.Sum256([]byte("x")))}
 	_, err := f.services.Artifacts.Push(t.Context(), f.admin, firmware, strings.NewReader("x"))
-	must(t, err)
+	require.OK(t, err)
 	pages := [][2]string{
 		{"/groups" + fleet, "group=north"},
 		{"/roles/new" + fleet, "permission=device:read"},
@@ -159,10 +160,10 @@ func TestEveryExampleWorks(t *testing.T) {
 func inSources(t *testing.T, files, pattern string) (found []string) {
 	t.Helper()
 	names, err := filepath.Glob(files)
-	must(t, err)
+	require.OK(t, err)
 	for _, name := range names {
 		text, err := os.ReadFile(name)
-		must(t, err)
+		require.OK(t, err)
 		for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(string(text), -1) {
 			found = append(found, m[1])
 		}

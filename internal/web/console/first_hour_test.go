@@ -10,6 +10,7 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -20,7 +21,7 @@ func (f *fixture) joinAs(t *testing.T, role string) {
 	t.Helper()
 	invitation := people.Invitation{Org: f.first.Org.ID, Email: strings.ToLower(role) + "@example.com", Role: role}
 	_, code, err := f.registry.People.Invite(t.Context(), f.admin, invitation, 0)
-	must(t, err)
+	require.OK(t, err)
 	f.do(t, "POST", "/sign-out").is(t, http.StatusSeeOther)
 	f.post(t, "/join/"+code.Reveal(), url.Values{"new": {"yes"}, "name": {"Olga"}}).is(t, http.StatusSeeOther)
 }
@@ -33,7 +34,7 @@ func TestChecklistHasWhatEachCanDo(t *testing.T) {
 	org := string(f.first.Org.ID)
 	f.do(t, "GET", "/").says(t, "0 of 2 done").omits(t, "Set up backups")
 	_, _, err := f.registry.Devices.CreateDevice(t.Context(), f.admin, records.Device{Org: f.first.Org.ID, Type: "sensor", ID: "cellar"})
-	must(t, err)
+	require.OK(t, err)
 	f.post(t, "/alarms", url.Values{"org": {org}, "name": {"Warm"}, "channel": {"celsius"}, "above": {"8"}}).is(t, http.StatusSeeOther)
 	f.do(t, "GET", "/").says(t, "1 of 2 done") // the alarm reaches nobody
 	f.post(t, "/contacts/new", url.Values{"org": {org}, "name": {"pager"}, "format": {"standard"}, "url": {"https://127.0.0.1:1/"}, "severity": {"low"}}).
@@ -49,7 +50,7 @@ func TestBackupKeyIsStoredOnlyOnceItIsSaved(t *testing.T) {
 	page := f.post(t, "/backups/new", url.Values{"do": {"make-key"}}).is(t, http.StatusOK).says(t, `download="key.txt"`)
 	private := regexp.MustCompile(`AGE-SECRET-KEY-\w+`).FindString(page.body)
 	pair, err := age.ParseX25519Identity(private)
-	must(t, err)
+	require.OK(t, err)
 	page.says(t, `name="recipient" value="`+pair.Recipient().String())
 	f.do(t, "GET", "/backups/new").says(t, "Step 1 of 2")
 
@@ -102,7 +103,7 @@ func (f *fixture) editMetadata(t *testing.T, pairs ...string) url.Values {
 func (f *fixture) patchMetadata(t *testing.T, patch string) string {
 	t.Helper()
 	d, err := f.registry.Devices.DescribeDevice(t.Context(), f.admin, f.first.Org.ID, "sensor", "sensor-1", records.DetailsChange{MetadataPatch: patch})
-	must(t, err)
+	require.OK(t, err)
 	return d.Metadata
 }
 
@@ -127,10 +128,10 @@ func TestMetadataWithinGroup(t *testing.T) {
 	f.signIn(t)
 	f.patchMetadata(t, `{"customer":"a"}`)
 	_, err := f.registry.Devices.CreateGroup(t.Context(), f.admin, records.Group{Org: f.first.Org.ID, ID: "b", Where: `metadata.customer = "b"`})
-	must(t, err)
+	require.OK(t, err)
 	_, _, err = f.registry.People.Invite(t.Context(), f.admin,
 		people.Invitation{Org: f.first.Org.ID, Email: "b@example.com", Role: "viewer", Limited: true, Groups: []string{"b"}}, 0)
-	must(t, err)
+	require.OK(t, err)
 	f.joinHall(t, rbac.Manager)
 	f.post(t, "/devices/edit", f.editMetadata(t, "= a", "= b")).is(t, http.StatusUnprocessableEntity)
 	f.post(t, "/devices/edit", f.editMetadata(t, "= a", "= a\nfloor = 2")).is(t, http.StatusSeeOther)

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam/devices"
@@ -34,9 +35,9 @@ func (f *fixture) sensors(t *testing.T, ids ...string) (all []records.Device) {
 		wanted = append(wanted, devices.NewDevice{Device: records.Device{Type: "sensor", ID: id}})
 	}
 	made, err := f.registry.Devices.CreateDevices(t.Context(), f.admin, f.first.Org.ID, wanted)
-	must(t, err)
+	require.OK(t, err)
 	for _, d := range made {
-		must(t, d.Err)
+		require.OK(t, d.Err)
 		all = append(all, d.Device)
 	}
 	return all
@@ -118,7 +119,7 @@ func TestOverviewWithoutDevices(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
 	_, err := f.registry.Orgs.CreateOrg(t.Context(), f.admin, records.Org{ID: "plain0", Profile: records.ProfilePlain})
-	must(t, err)
+	require.OK(t, err)
 	f.opens(t, "/?org=plain0").says(t, "Connected</span> <strong>4,321<").says(t, "Manage MQTT users").omits(t, "Offline")
 }
 
@@ -130,7 +131,7 @@ func TestDevicePageSaysWhatIsWrong(t *testing.T) {
 	f.connected(t, f.first.Device, true)
 	f.opens(t, page).omits(t, `class="trouble"`)
 	f.presence.Note(presence.Event{Who: f.first.Device.Principal(), Client: presence.ClientOf(f.first.Device), Cause: presence.ByNetwork})
-	must(t, f.presence.Write(t.Context()))
+	require.OK(t, f.presence.Write(t.Context()))
 	f.opens(t, page).says(t, "Offline: the connection was lost").says(t, "Check its power")
 	for range 5 {
 		f.admits(t, "sensor:sensor-1", "not-its-token")
@@ -152,7 +153,7 @@ func (f *fixture) reads(t *testing.T, id, channel string, value any) {
 	r.Value, _ = value.(float64)
 	r.Text, _ = value.(string)
 	_, err := f.alarms.History.Store.Append(t.Context(), f.first.Org.ID, []tsdb.Reading{r}, nil)
-	must(t, err)
+	require.OK(t, err)
 }
 
 func TestValueColumns(t *testing.T) {
@@ -164,7 +165,7 @@ func TestValueColumns(t *testing.T) {
 	f.reads(t, "warm", "celsius", 9.0)
 	f.reads(t, "odd", "celsius", "<b>broken")
 	displays := map[string]history.Display{"celsius": {Label: "Temperature", Decimals: new(1)}}
-	must(t, f.alarms.History.SetTypeDisplays(t.Context(), f.admin, f.first.Org.ID, "sensor", displays))
+	require.OK(t, f.alarms.History.SetTypeDisplays(t.Context(), f.admin, f.first.Org.ID, "sensor", displays))
 
 	f.opens(t, "/devices").says(t, "<small>Temperature</small> 9.0 °C").says(t, `name="column" value="celsius"`).omits(t, "<b>broken")
 	f.opens(t, "/devices?columns=set&column=celsius&sort=-value:celsius").listsDevices(t, "sensor-1 warm cold odd mute")
@@ -191,7 +192,7 @@ func TestAlarmOnAText(t *testing.T) {
 	f.withReading(t)
 	f.reads(t, "sensor-1", "door", "ajar")
 	_, err := f.alarms.Create(t.Context(), f.admin, f.first.Org.ID, alarm.Rule{Name: "Door", Channel: "door", Equals: "ajar"})
-	must(t, err)
+	require.OK(t, err)
 	pages := []string{"/", "/alarms", "/devices/one?type=sensor&id=sensor-1"}
 	for _, page := range pages {
 		f.opens(t, page).says(t, "door is &#34;ajar&#34;").omits(t, "matching the rule")
@@ -223,7 +224,7 @@ func TestEditDevice(t *testing.T) {
 	}
 	// The device reports its firmware while the form is open.
 	_, err := f.registry.Devices.DescribeDevice(ctx, f.admin, org, "sensor", "sensor-1", records.DetailsChange{Info: []byte(`{"fwVersion":"2.4.0"}`)})
-	must(t, err)
+	require.OK(t, err)
 	form.Set("description", "<b>Dairy")
 	for field, wrong := range map[string]string{"position": "91, 8", "gateway": "hub:none", "model": strings.Repeat("東", 501)} {
 		form.Set(field, wrong)
@@ -246,15 +247,15 @@ func (f *fixture) importStep(t *testing.T, file string, fields ...string) answer
 	var body bytes.Buffer
 	form := multipart.NewWriter(&body)
 	for i := 0; i < len(fields); i += 2 {
-		must(t, form.WriteField(fields[i], fields[i+1]))
+		require.OK(t, form.WriteField(fields[i], fields[i+1]))
 	}
 	if file != "" {
 		part, err := form.CreateFormFile("file", "devices.csv")
-		must(t, err)
+		require.OK(t, err)
 		_, err = part.Write([]byte(file))
-		must(t, err)
+		require.OK(t, err)
 	}
-	must(t, form.Close())
+	require.OK(t, form.Close())
 	return f.send(t, "POST", "/devices/import?org="+string(f.first.Org.ID), &body, "Content-Type", form.FormDataContentType())
 }
 
@@ -262,9 +263,9 @@ func (f *fixture) importStep(t *testing.T, file string, fields ...string) answer
 func (a answer) download(t *testing.T) string {
 	t.Helper()
 	link, err := url.PathUnescape(a.matches(`href="data:text/csv;base64,([^"]+)"`)[0])
-	must(t, err)
+	require.OK(t, err)
 	file, err := base64.StdEncoding.DecodeString(link)
-	must(t, err)
+	require.OK(t, err)
 	return string(file)
 }
 
@@ -314,7 +315,7 @@ func TestImportDevices(t *testing.T) {
 func TestPagesWhileDevicesAreRead(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
-	must(t, f.db.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
+	require.OK(t, f.db.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
 		_, err := tx.ExecContext(t.Context(), `INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at)
 			WITH RECURSIVE c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c WHERE i < 10000)
 			SELECT $1, 'sensor', 'd' || i, 'u' || i, 'Device', `+dbtest.Blob("00")+`, 1, 1 FROM c`, f.first.Org.ID)
@@ -336,7 +337,7 @@ func TestAcknowledgeAllAlarmsOfARule(t *testing.T) {
 		f.reads(t, id, "door", "ajar")
 	}
 	_, err := f.alarms.Create(t.Context(), f.admin, f.first.Org.ID, alarm.Rule{Name: "Door", Channel: "door", Equals: "ajar"})
-	must(t, err)
+	require.OK(t, err)
 	form := url.Values{"org": {string(f.first.Org.ID)}, "do": {"acknowledge-all"}, "rule": {"Door"}, "only_where": {`id =`}}
 	f.post(t, "/alarms", form).omits(t, "Alarms acknowledged")
 	form.Set("only_where", `metadata.regoin != "north"`)

@@ -4,13 +4,13 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestIcons(t *testing.T) {
 	all, err := files.ReadDir("icons")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	shapes := regexp.MustCompile(`^<svg [^>]+>(<(path|circle|ellipse|rect|line|polyline|polygon)( (d|[cr]?[xy][12]?|r|width|height|points|fill)="[^"<>]*")+ ?/> )+</svg>$`)
 	for _, file := range all {
 		markup, err := icon(strings.TrimSuffix(file.Name(), ".svg"))

@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt/jwttest"
 )
@@ -13,7 +14,7 @@ func TestIssuersPage(t *testing.T) {
 	f, p := start(t), jwttest.New(t)
 	f.signIn(t)
 	_, err := f.registry.Orgs.CreateOrg(t.Context(), f.admin, records.Org{ID: "plain0", Profile: records.ProfilePlain})
-	must(t, err)
+	require.OK(t, err)
 	save := f.changing(t, "/issuers", url.Values{"org": {"plain0"}, "name": {"idp"}, "iss": {p.URL}, "aud": {"keepmq"}, "source": {"fixed"},
 		"clients": {"unregistered"}, "rules": {"allow write site/%u/#\r\n"}, "publish": {"acl.pub\r\n\r\nacl.all"}})
 	keys := string(p.KeySet())

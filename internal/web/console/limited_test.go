@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -17,11 +18,11 @@ func (f *fixture) joinHall(t *testing.T, role string) {
 	t.Helper()
 	ctx, org := t.Context(), f.first.Org.ID
 	_, err := f.registry.Devices.CreateGroup(ctx, f.admin, records.Group{Org: org, ID: "hall"})
-	must(t, err)
-	must(t, f.registry.Devices.ChangeGroupDevices(ctx, f.admin, org, "hall", []records.DeviceName{{Type: "sensor", ID: "sensor-1"}}, nil))
+	require.OK(t, err)
+	require.OK(t, f.registry.Devices.ChangeGroupDevices(ctx, f.admin, org, "hall", []records.DeviceName{{Type: "sensor", ID: "sensor-1"}}, nil))
 	invitation := people.Invitation{Org: org, Email: "ann@example.com", Role: role, Limited: true, Groups: []string{"hall"}}
 	_, code, err := f.registry.People.Invite(ctx, f.admin, invitation, 0)
-	must(t, err)
+	require.OK(t, err)
 	f.do(t, "POST", "/sign-out").is(t, http.StatusSeeOther)
 	f.post(t, "/join/"+code.Reveal(), url.Values{"new": {"yes"}, "name": {"Ann"}}).is(t, http.StatusSeeOther)
 }
@@ -55,7 +56,7 @@ func TestReadingsWithinGroup(t *testing.T) {
 	f.signIn(t)
 	ctx, org := t.Context(), f.first.Org.ID
 	_, _, err := f.registry.Devices.CreateDevice(ctx, f.admin, records.Device{Org: org, Type: "sensor", ID: "sensor-2"})
-	must(t, err)
+	require.OK(t, err)
 	f.joinHall(t, "PD_VISUALIZATION_APP")
 	f.do(t, "GET", "/devices/one?type=sensor&id=sensor-1").is(t, http.StatusOK).says(t, `id="state"`)
 	events := f.listen(t, string(org))
@@ -79,7 +80,7 @@ func TestReadingsWithinGroup(t *testing.T) {
 	}
 
 	one, two := []records.DeviceName{{Type: "sensor", ID: "sensor-1"}}, []records.DeviceName{{Type: "sensor", ID: "sensor-2"}}
-	must(t, f.registry.Devices.ChangeGroupDevices(ctx, f.admin, org, "hall", two, one))
+	require.OK(t, f.registry.Devices.ChangeGroupDevices(ctx, f.admin, org, "hall", two, one))
 	for flushes := 0; !strings.Contains(next(), "sensor-2"); flushes++ {
 		if flushes == 50 {
 			t.Fatal("the stream does not follow the group")

@@ -8,12 +8,14 @@ import (
 	"testing"
 
 	"golang.org/x/net/html"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func (a answer) document(t *testing.T) *html.Node {
 	t.Helper()
 	document, err := html.Parse(strings.NewReader(a.body))
-	must(t, err)
+	require.OK(t, err)
 	return document
 }
 

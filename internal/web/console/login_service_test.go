@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/loginservice/logintest"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -16,12 +17,12 @@ func TestLoginServicePage(t *testing.T) {
 	f, service := start(t), logintest.New(t)
 	f.signIn(t)
 	_, err := f.registry.Orgs.CreateOrg(t.Context(), f.admin, records.Org{ID: "plain0", Profile: records.ProfilePlain})
-	must(t, err)
+	require.OK(t, err)
 	save := f.changing(t, page, url.Values{"org": {"plain0"}, "name": {"fleet"}, "format": {"emqx"}, "ca": {service.CA()}})
 	save("", "url", service.URL, "body", "[]").is(t, http.StatusUnprocessableEntity).says(t, "a JSON object")
 	save("", "url", service.URL+"/hush", "headers", "X-Key: hush\r\n").is(t, http.StatusOK)
 	_, err = f.registry.Verifier.Verify(t.Context(), iamtest.NameLogin("plain0/p1", "p1-secret"))
-	must(t, err)
+	require.OK(t, err)
 	save("", "service", "fleet", "adopt", "true").is(t, http.StatusOK).says(t, ">adopting<").says(t, "X-Key").says(t, "<code>p1</code>")
 
 	press := f.changing(t, page, url.Values{"org": {"plain0"}, "service": {"fleet"}, "user": {"p2"}})

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/docs"
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestManual(t *testing.T) {
@@ -24,7 +25,7 @@ func TestManual(t *testing.T) {
 	}
 
 	pictures, err := fs.Glob(docs.Files, "images/*")
-	must(t, err)
+	require.OK(t, err)
 	for _, name := range pictures {
 		if media := f.do(t, "GET", "/manual/"+name).is(t, 200).header.Get("Content-Type"); !strings.HasPrefix(media, "image/") {
 			t.Errorf("%s is sent as %s", name, media)

@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
@@ -12,9 +13,9 @@ func TestDefaultOrganisation(t *testing.T) {
 	f := start(t)
 	f.signIn(t)
 	_, err := f.registry.Orgs.CreateOrg(t.Context(), f.admin, records.Org{ID: "plain0", Profile: records.ProfilePlain})
-	must(t, err)
+	require.OK(t, err)
 	_, _, err = f.registry.Users.CreateUser(t.Context(), f.admin, records.User{Org: "plain0", Name: "line/1 a"})
-	must(t, err)
+	require.OK(t, err)
 	of := url.Values{"org": {"plain0"}}
 	const connect = "/connect?org=plain0&user=line%2F1+a"
 	f.do(t, "GET", connect).is(t, 200).says(t, "plain0/line/1 a")

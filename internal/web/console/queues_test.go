@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -39,8 +40,8 @@ func TestOfflineSessionsPage(t *testing.T) {
 	org := string(f.first.Org.ID)
 	id := engine.SessionID{Owner: auth.Principal{Org: f.first.Org.ID, Kind: auth.User, ID: "ann"}, Client: "<phone>"}
 	claimed, err := f.engine.Claim(t.Context(), engine.Claim{ID: id, Expiry: time.Hour, Sink: deafSink{engine.NewSignals()}})
-	must(t, err)
-	must(t, claimed.Session.Close(t.Context(), engine.Close{Expiry: time.Hour}))
+	require.OK(t, err)
+	require.OK(t, claimed.Session.Close(t.Context(), engine.Close{Expiry: time.Hour}))
 
 	path := "/clients/offline?org=" + org
 	f.do(t, "GET", "/clients?org="+org).says(t, path)

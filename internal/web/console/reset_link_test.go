@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/mail"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
@@ -49,7 +50,7 @@ func TestPasswordOfSingleSignOnLeadsToProvider(t *testing.T) {
 	roles := []people.GroupRole{{Group: "engineers", Role: "viewer"}}
 	p := people.SignInProvider{Org: org, Name: "corp", Issuer: f.provider.URL, ClientID: oidctest.ClientID, Roles: roles}
 	_, err := f.registry.People.PutSignInProvider(t.Context(), f.admin, p, secret.New(oidctest.Secret))
-	must(t, err)
+	require.OK(t, err)
 	f.do(t, "GET", f.through(t, org)).is(t, http.StatusOK)
 	words := url.Values{"password": {"seven lamps under water"}, "email": {"staff@example.org"}}
 	f.post(t, "/account/address", words).is(t, http.StatusOK).says(t, "you need no password here").omits(t, "cannot sign in again")
@@ -62,7 +63,7 @@ func TestSubscriptionWithoutAddressSaysThatNothingIsSent(t *testing.T) {
 	f := start(t)
 	box := mailbox.New(t, mailbox.Options{})
 	sender, err := mail.New(mail.Config{Server: box.Addr, From: "keepmq@example.org", Roots: box.Roots})
-	must(t, err)
+	require.OK(t, err)
 	f.alerts.Mail = sender
 	core := iamtest.CoreOf(f.registry)
 	core.Post = mailqueue.New(mailqueue.Config{DB: f.db, Ring: core.Ring, Mail: sender, Log: core.Log, Now: core.Now, Server: func() string { return f.url }})

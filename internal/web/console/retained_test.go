@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -16,7 +17,7 @@ import (
 func (f *fixture) plainOrg(t *testing.T) auth.OrgID {
 	f.signIn(t)
 	o, err := f.registry.Orgs.CreateOrg(t.Context(), f.admin, records.Org{Name: "Plant", Profile: records.ProfilePlain})
-	must(t, err)
+	require.OK(t, err)
 	return o.ID
 }
 
@@ -35,10 +36,10 @@ func TestRetainedPages(t *testing.T) {
 	org := f.plainOrg(t)
 	for text, payload := range map[string]string{"a/<marquee>": "<marquee>hello", "a/binary": "\x00\xff", "b": "1"} {
 		name, err := topic.ParseName(text)
-		must(t, err)
+		require.OK(t, err)
 		done := make(chan error, 1)
 		f.engine.Publish(t.Context(), &engine.Message{Org: org, Topic: name, Payload: []byte(payload), QoS: 1, Retain: true}, func(err error) { done <- err })
-		must(t, <-done)
+		require.OK(t, <-done)
 	}
 	in := "?org=" + string(org)
 	f.showsAsText(t, "/retained"+in, "a/&lt;marquee&gt;")
@@ -57,8 +58,8 @@ func TestClientsPage(t *testing.T) {
 	org := f.plainOrg(t)
 	id := engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.User, ID: "ann"}, Client: "<marquee>"}
 	claimed, err := f.engine.Claim(t.Context(), engine.Claim{ID: id, Expiry: engine.Forever, Sink: idleSink{}})
-	must(t, err)
-	must(t, claimed.Session.Close(t.Context(), engine.Close{Expiry: engine.Forever}))
+	require.OK(t, err)
+	require.OK(t, claimed.Session.Close(t.Context(), engine.Close{Expiry: engine.Forever}))
 
 	path := "/clients?org=" + string(org)
 	f.showsAsText(t, path, "No client matches")

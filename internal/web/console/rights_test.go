@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/people"
@@ -21,7 +22,7 @@ func startGrants(t *testing.T) grantsFixture {
 	f := start(t)
 	f.signIn(t)
 	_, err := f.registry.Devices.CreateGroup(t.Context(), f.admin, records.Group{Org: f.first.Org.ID, ID: "hall"})
-	must(t, err)
+	require.OK(t, err)
 	return grantsFixture{f}
 }
 
@@ -29,7 +30,7 @@ func startGrants(t *testing.T) grantsFixture {
 func (f grantsFixture) submit(t *testing.T, path, fields string) answer {
 	t.Helper()
 	values, err := url.ParseQuery(fields + "&org=" + string(f.first.Org.ID))
-	must(t, err)
+	require.OK(t, err)
 	return f.post(t, path, values)
 }
 
@@ -44,35 +45,35 @@ func TestTickedGroupsLimitEveryForm(t *testing.T) {
 			email := name + "@example.com"
 			f.submit(t, "/members/invite", "role=member&days=7&email="+email+"&"+devices).is(t, http.StatusOK)
 			all, err := f.registry.People.Invitations(ctx, f.admin, org)
-			must(t, err)
+			require.OK(t, err)
 			i := all[slices.IndexFunc(all, func(i people.Invitation) bool { return i.Email == email })]
 			return i.Limited, i.Groups
 		},
 		"member": func(_, devices string) (bool, []string) {
 			f.submit(t, "/members/"+person, "do=save&role=member&"+devices).is(t, http.StatusSeeOther)
 			m, err := f.registry.Members.Member(ctx, f.admin, org, person)
-			must(t, err)
+			require.OK(t, err)
 			return m.Limited, m.Groups
 		},
 		"team": func(name, devices string) (bool, []string) {
 			f.submit(t, "/teams/new", "do=save&role=member&name="+name+"&"+devices).is(t, http.StatusSeeOther)
 			team, err := f.registry.Members.Team(ctx, f.admin, org, name)
-			must(t, err)
+			require.OK(t, err)
 			return team.Limited, team.Groups
 		},
 		"new key": func(name, devices string) (bool, []string) {
 			f.submit(t, "/keys/new", "role=PD_STANDARD_APP&days=0&name="+name+"&"+devices).is(t, http.StatusOK)
 			all, _, err := f.registry.Applications.Applications(ctx, f.admin, org, iam.Page{})
-			must(t, err)
+			require.OK(t, err)
 			listed := all[slices.IndexFunc(all, func(a records.Application) bool { return a.Name == name })]
 			a, err := f.registry.Applications.Application(ctx, f.admin, org, listed.Key)
-			must(t, err)
+			require.OK(t, err)
 			return a.Limited, a.Groups
 		},
 		"key": func(_, devices string) (bool, []string) {
 			f.submit(t, "/keys/one/rights", "role=PD_STANDARD_APP&key="+key+"&"+devices).is(t, http.StatusSeeOther)
 			a, err := f.registry.Applications.Application(ctx, f.admin, org, key)
-			must(t, err)
+			require.OK(t, err)
 			return a.Limited, a.Groups
 		},
 	}
@@ -116,7 +117,7 @@ func TestLimitIsShownWithoutAnyGroup(t *testing.T) {
 	f.signIn(t)
 	person := f.joined(t, "Ann", "member")
 	_, err := f.registry.Members.SetMember(t.Context(), f.admin, f.first.Org.ID, person, members.MemberChange{Limited: new(true)})
-	must(t, err)
+	require.OK(t, err)
 	a := f.do(t, "GET", "/members/"+person+"?org="+string(f.first.Org.ID))
 	a.says(t, `name="limited" value="yes">`).says(t, `name="all" value="yes">`)
 }
@@ -152,20 +153,20 @@ func TestClearingTheLastRightGrantsNothing(t *testing.T) {
 	f.submit(t, "/roles/new", "name=shift&permission=device:read").is(t, http.StatusSeeOther)
 	f.submit(t, "/roles/named/shift", "do=save").is(t, http.StatusUnprocessableEntity)
 	roles, err := f.registry.Members.Roles(ctx, f.admin, f.first.Org.ID)
-	must(t, err)
+	require.OK(t, err)
 	shift := roles[slices.IndexFunc(roles, func(r records.Role) bool { return r.Name == "shift" })]
 	if !rbac.Of(rbac.DeviceRead).Covers(shift.Set) {
 		t.Errorf("a role without ticks has %s", shift.Set)
 	}
 
 	plain, err := f.registry.Orgs.CreateOrg(ctx, f.admin, records.Org{Name: "Plain", Profile: "plain"})
-	must(t, err)
+	require.OK(t, err)
 	form := url.Values{"org": {string(plain.ID)}, "name": {"ann"}, "rules": {"allow publish hall/#"}}
 	f.post(t, "/users/new", form).is(t, http.StatusOK)
 	form.Set("rules", "")
 	f.post(t, "/users/one/rules", form).is(t, http.StatusSeeOther)
 	user, err := f.registry.Users.User(ctx, f.admin, plain.ID, "ann")
-	must(t, err)
+	require.OK(t, err)
 	if len(user.Rules) > 0 {
 		t.Errorf("a user without rules has %v", user.Rules)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/net/html"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 )
 
@@ -47,7 +48,7 @@ func (f *fixture) withFirmware(t *testing.T) {
 	t.Helper()
 	firmware := artifact.Artifact{Org: f.first.Org.ID, Name: "firmware", Version: "2.4.0", Size: 1, SHA256: fmt.Sprintf("%x", sha256.Sum256([]byte("x")))}
 	_, err := f.services.Artifacts.Push(t.Context(), f.admin, firmware, strings.NewReader("x"))
-	must(t, err)
+	require.OK(t, err)
 }
 
 // kindOfPage is the same for the pages of different things of one kind.
@@ -87,7 +88,7 @@ func TestEveryFormIsShort(t *testing.T) {
 	seen, forms := map[string]bool{}, 0
 	for i := 0; i < len(next); i++ {
 		u, err := url.Parse(next[i])
-		must(t, err)
+		require.OK(t, err)
 		if !strings.HasPrefix(u.Path, "/") || strings.HasPrefix(u.Path, "/manual") || seen[kindOfPage(u)] {
 			continue
 		}
@@ -150,7 +151,7 @@ func TestAutomationKeepsOnlyTheChosenKinds(t *testing.T) {
 	next := f.postQuery(t, "/automations/form", all+`&when=monthly&does=state&state={"on":true}`).is(t, http.StatusSeeOther).header.Get("Location")
 	next, _, _ = strings.Cut(next, "?")
 	x, err := f.services.Automations.Get(t.Context(), f.admin, f.first.Org.ID, strings.TrimPrefix(next, "/automations/"))
-	must(t, err)
+	require.OK(t, err)
 	if x.Monthly != 3 || x.State == "" || x.Days+x.Once+x.Cron+x.Command+x.Report != "" || !slices.Equal(x.Devices, []string{"sensor:sensor-1"}) {
 		t.Errorf("stored: %+v", x.Definition)
 	}

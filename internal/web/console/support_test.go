@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 )
@@ -14,10 +15,10 @@ func TestSupportAccess(t *testing.T) {
 	f.signIn(t)
 	org := f.first.Org.ID
 	_, code, err := f.registry.People.Invite(t.Context(), f.admin, people.Invitation{Org: org, Email: "ann@example.com", Role: rbac.Owner}, 0)
-	must(t, err)
+	require.OK(t, err)
 	token, owner, err := f.registry.People.Enter(t.Context(), code, "Ann", people.ForConsole, "", "")
-	must(t, err)
-	must(t, f.registry.Members.RemoveMember(t.Context(), owner, org, f.admin.Principal.ID))
+	require.OK(t, err)
+	require.OK(t, f.registry.Members.RemoveMember(t.Context(), owner, org, f.admin.Principal.ID))
 	change := f.changing(t, "/support", url.Values{"org": {string(org)}})
 
 	f.do(t, "GET", "/").says(t, "/support?org="+string(org))
@@ -25,11 +26,11 @@ func TestSupportAccess(t *testing.T) {
 	change("", "reason", "ticket 4711", "ttl", "9 days").is(t, http.StatusUnprocessableEntity).says(t, "Duration must be between")
 	change("", "reason", "ticket 4711", "ttl", "1,5 h").is(t, http.StatusOK)
 	asked, err := f.registry.Members.Supports(t.Context(), owner, org)
-	must(t, err)
+	require.OK(t, err)
 	change("", "do", "grant", "id", asked[0].ID).is(t, http.StatusUnprocessableEntity)
 
 	address, err := url.Parse(f.url)
-	must(t, err)
+	require.OK(t, err)
 	session := f.client.Jar.Cookies(address)
 	session[0].Value = token.Reveal()
 	f.client.Jar.SetCookies(address, session)

@@ -8,18 +8,20 @@ import (
 	"regexp"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // A template that formats a time of day itself would show UTC among local times.
 func TestTemplatesLeaveTimesToThePart(t *testing.T) {
 	pages, err := filepath.Glob("templates/*.html")
-	must(t, err)
+	require.OK(t, err)
 	parts, err := filepath.Glob("templates/parts/*.html")
-	must(t, err)
+	require.OK(t, err)
 	formatted := regexp.MustCompile(`\.Format "[^"]*15:04[^"]*"`)
 	for _, name := range append(pages, parts...) {
 		text, err := os.ReadFile(name)
-		must(t, err)
+		require.OK(t, err)
 		if found := formatted.Find(text); found != nil {
 			t.Errorf(`%s has %s; use the part "time"`, name, found)
 		}
@@ -36,7 +38,7 @@ func TestDatesAreReadInTheBrowsersZone(t *testing.T) {
 		form := url.Values{"org": {string(org)}, "do": {"save"}, "role": {"viewer"}, "until": {day}, "zone": {zone}}
 		f.post(t, "/members/"+ann, form).is(t, status)
 		member, err := f.registry.Members.Member(t.Context(), f.admin, org, ann)
-		must(t, err)
+		require.OK(t, err)
 		return member.Expires
 	}
 	for _, step := range []struct{ name, day, zone, want string }{

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -46,12 +47,12 @@ func TestCommandsToOfflineDevices(t *testing.T) {
 
 	id := engine.SessionID{Owner: auth.Principal{Org: org, Kind: auth.Device, ID: "sensor:sensor-1"}, Client: "d"}
 	claimed, err := f.engine.Claim(t.Context(), engine.Claim{ID: id, Expiry: engine.Forever, Sink: idleSink{}})
-	must(t, err)
+	require.OK(t, err)
 	filter, err := topic.ParseFilter(command)
-	must(t, err)
+	require.OK(t, err)
 	_, err = claimed.Session.Subscribe(t.Context(), []engine.Subscription{{Filter: filter, QoS: 1}})
-	must(t, err)
-	must(t, claimed.Session.Close(t.Context(), engine.Close{Expiry: engine.Forever}))
+	require.OK(t, err)
+	require.OK(t, claimed.Session.Close(t.Context(), engine.Close{Expiry: engine.Forever}))
 	ask(command, "1", "waits in its session")
 	ask(command, "0", "does not wait")
 }

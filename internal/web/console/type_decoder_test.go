@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
@@ -17,10 +18,10 @@ func TestDecodedReadingsWithinGroup(t *testing.T) {
 	f := inPlant(t)
 	sensor := records.DeviceType{Org: "plant1", ID: "sensor", Mapping: &mapping.Mapping{Events: []string{"site/{device}"}}}
 	_, err := f.registry.Devices.CreateDeviceType(t.Context(), f.admin, sensor)
-	must(t, err)
+	require.OK(t, err)
 	for _, id := range []string{"sensor-1", "sensor-2"} {
 		_, _, err := f.registry.Devices.CreateDevice(t.Context(), f.admin, records.Device{Org: "plant1", Type: "sensor", ID: id})
-		must(t, err)
+		require.OK(t, err)
 	}
 	const page = "/devices/types/decoder"
 	form := url.Values{"org": {"plant1"}, "type": {"sensor"}, "do": {"save"}, "definition": {"celsius:i16"}}
@@ -39,6 +40,6 @@ func TestDecodedReadingsWithinGroup(t *testing.T) {
 			t.Errorf("got %s, want %s", e.data, want)
 		}
 	}
-	must(t, f.registry.Devices.SetDecoder(t.Context(), f.admin, "plant1", "sensor", nil))
+	require.OK(t, f.registry.Devices.SetDecoder(t.Context(), f.admin, "plant1", "sensor", nil))
 	ends(t, events, 10*time.Second)
 }

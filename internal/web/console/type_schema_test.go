@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
@@ -38,7 +39,7 @@ func TestTypeSchemaNeedsTopics(t *testing.T) {
 	t.Parallel()
 	f := inPlant(t)
 	_, err := f.registry.Devices.CreateDeviceType(t.Context(), f.admin, records.DeviceType{Org: "plant1", ID: "meter"})
-	must(t, err)
+	require.OK(t, err)
 	form := url.Values{"org": {"plant1"}, "type": {"meter"}, "schema": {"{}"}}
 	f.post(t, "/devices/types/schema", form).is(t, http.StatusUnprocessableEntity).says(t, "has no topics for events")
 }

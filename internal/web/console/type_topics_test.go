@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
@@ -19,7 +20,7 @@ func inPlant(t *testing.T) *fixture {
 	f.signIn(t)
 	var err error
 	f.first.Org, err = f.registry.Orgs.CreateOrg(t.Context(), f.admin, records.Org{ID: "plant1", Name: "Plant", Profile: records.ProfilePlain})
-	must(t, err)
+	require.OK(t, err)
 	return f
 }
 
@@ -58,10 +59,10 @@ func TestMappedReadingsWithinGroup(t *testing.T) {
 	ctx := t.Context()
 	sensor := records.DeviceType{Org: "plant1", ID: "sensor", Mapping: &mapping.Mapping{Events: []string{"site/{device}/{channel}"}}}
 	_, err := f.registry.Devices.CreateDeviceType(ctx, f.admin, sensor)
-	must(t, err)
+	require.OK(t, err)
 	for _, id := range []string{"sensor-1", "sensor-2"} {
 		_, _, err := f.registry.Devices.CreateDevice(ctx, f.admin, records.Device{Org: "plant1", Type: "sensor", ID: id})
-		must(t, err)
+		require.OK(t, err)
 	}
 	f.joinHall(t, rbac.Manager)
 	f.do(t, "GET", "/devices/types/topics?org=plant1").is(t, http.StatusForbidden)
@@ -76,6 +77,6 @@ func TestMappedReadingsWithinGroup(t *testing.T) {
 	}
 
 	_, err = f.registry.Devices.SetMapping(ctx, f.admin, "plant1", "sensor", nil)
-	must(t, err)
+	require.OK(t, err)
 	ends(t, events, 10*time.Second)
 }

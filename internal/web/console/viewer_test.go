@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -42,12 +43,12 @@ func TestCustomViewerKeepsItsMeaning(t *testing.T) {
 	if errs.CodeOf(err) != errs.Conflict {
 		t.Fatalf("replacing the role that Ann has: %v", err)
 	}
-	must(t, members.RemoveMember(ctx, f.admin, org, ann))
+	require.OK(t, members.RemoveMember(ctx, f.admin, org, ann))
 	_, err = members.PutRole(ctx, f.admin, custom)
-	must(t, err)
+	require.OK(t, err)
 
 	all, err := members.Roles(ctx, f.admin, org)
-	must(t, err)
+	require.OK(t, err)
 	for _, role := range all {
 		if role.Name == rbac.Viewer && role.Builtin {
 			t.Error("the built-in role is still offered")
@@ -63,6 +64,6 @@ func TestInvitationNamesTheRolePlainly(t *testing.T) {
 	f.signIn(t)
 	invitation := people.Invitation{Org: f.first.Org.ID, Email: "ann@example.com", Role: "PD_ANALYST_USER"}
 	_, code, err := f.registry.People.Invite(t.Context(), f.admin, invitation, 0)
-	must(t, err)
+	require.OK(t, err)
 	f.do(t, "GET", "/join/"+code.Reveal()).is(t, http.StatusOK).says(t, "with the role Watson analyst.")
 }

@@ -8,15 +8,14 @@ import (
 	"testing/fstest"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/web/manual"
 )
 
 func render(t *testing.T, name, source string) *manual.Page {
 	t.Helper()
 	page, err := manual.Render(name, []byte(source))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	return page
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -29,8 +30,8 @@ func hasOldRoute(d *fixture.Installation) {
 		Welcome    server.Welcome
 	}
 	text, err := os.ReadFile(filepath.Join(d.Home, "secrets.json"))
-	d.Must(err)
-	d.Must(json.Unmarshal(text, &old))
+	require.OK(d.T, err)
+	require.OK(d.T, json.Unmarshal(text, &old))
 	d.Org, d.Initial = old.Welcome.Org, old.Welcome
 	d.Start()
 	defer d.Server.Kill()
@@ -40,12 +41,12 @@ func hasOldRoute(d *fixture.Installation) {
 	ctx := d.T.Context()
 	api := keepmq.Client{Server: fmt.Sprint("https://localhost:", d.Server.HTTPSPort), Key: old.Key, Token: old.Token, HTTP: &http.Client{Transport: transport}}
 	_, err = api.GetEventSchema(ctx, d.Org, "sensor")
-	d.Must(err)
+	require.OK(d.T, err)
 	d.Await("the route runs", func() bool {
 		r, err := api.GetRoute(ctx, d.Org, "copy")
 		return err == nil && r.Status.State == "running"
 	})
 	_, err = api.SendCommand(ctx, d.Org, keepmq.NewCommand{Devices: []string{"sensor:sensor-1"}, Name: "stop"})
-	d.Must(err)
+	require.OK(d.T, err)
 	d.NextCommand(d.AwaitingCommands(), "stop")
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 	"github.com/keepmq/keepmq/test/framework/server"
@@ -34,7 +35,7 @@ func TestFormat11(t *testing.T) {
 
 // clearText returns the files of the data folder in which a planted value, or a link to a status page, can be read.
 func clearText(d *fixture.Installation) (files []string) {
-	d.Must(filepath.WalkDir(d.Dir, func(path string, e fs.DirEntry, err error) error {
+	require.OK(d.T, filepath.WalkDir(d.Dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || !e.Type().IsRegular() || e.Name() == "reserve" {
 			return err
 		}
@@ -56,16 +57,16 @@ func sealsAndErases(d *fixture.Installation) {
 	signIn := func(email, password string) keepmq.Client {
 		api := keepmq.Client{Server: fmt.Sprint("https://localhost:", d.Server.HTTPSPort), HTTP: &http.Client{Transport: transport}}
 		session, err := api.LogIn(ctx, keepmq.LogIn{Email: email, Password: password})
-		d.Must(err)
+		require.OK(d.T, err)
 		api.Token = session.Token
 		return api
 	}
 	admin := signIn("admin@example.com", "three cold rooms in Bremen")
 	ann := signIn("planted.ann@example.com", "four warm halls in Kiel")
 	login, err := json.Marshal(map[string]any{"version": 1, "server": admin.Server, "token": admin.Token})
-	d.Must(err)
-	d.Must(os.MkdirAll(d.Home+"/keepmq", 0o700))
-	d.Must(os.WriteFile(d.Home+"/keepmq/login.json", login, 0o600))
+	require.OK(d.T, err)
+	require.OK(d.T, os.MkdirAll(d.Home+"/keepmq", 0o700))
+	require.OK(d.T, os.WriteFile(d.Home+"/keepmq/login.json", login, 0o600))
 	command := func(line string) string { return asSaved(d, "three cold rooms in Bremen\n", strings.Fields(line)...) }
 	says := func(line, want string) {
 		t.Helper()
@@ -94,9 +95,9 @@ func sealsAndErases(d *fixture.Installation) {
 		Key        string `json:"verifier_key"`
 	}
 	text, err := os.ReadFile(d.Home + "/checkpoint.json")
-	d.Must(err)
-	d.Must(json.Unmarshal(text, &old))
-	d.Must(os.WriteFile(d.Home+"/checkpoint", []byte(old.Checkpoint), 0o600))
+	require.OK(d.T, err)
+	require.OK(d.T, json.Unmarshal(text, &old))
+	require.OK(d.T, os.WriteFile(d.Home+"/checkpoint", []byte(old.Checkpoint), 0o600))
 	export := command("audit export --checkpoint checkpoint")
 	v, err := audit.VerifyExport(strings.NewReader(export), old.Key, old.Checkpoint)
 	if err != nil || v.Redacted == 0 {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
@@ -45,7 +46,7 @@ func sealsWebhooks(d *fixture.Installation) {
 		Checkpoint string
 		Key        string `json:"verifier_key"`
 	}
-	d.Must(json.Unmarshal([]byte(d.Read("checkpoint.json")), &old))
+	require.OK(d.T, json.Unmarshal([]byte(d.Read("checkpoint.json")), &old))
 	export := asSaved(d, "", "audit", "export", "--checkpoint", d.File("checkpoint", old.Checkpoint))
 	v, err := audit.VerifyExport(strings.NewReader(export), old.Key, old.Checkpoint)
 	if err != nil || v.Redacted != 2 || strings.Contains(export, "planted") {

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
@@ -60,11 +61,11 @@ func keepsDevicesAndReadings(d *fixture.Installation) {
 	d.Await("the channels keep their names", func() bool { return continued.MatchString(command("history list esphome:plug")) })
 
 	certificate, err := tls.LoadX509KeyPair(d.Home+"/device.pem", d.Home+"/device.key")
-	d.Must(err)
+	require.OK(d.T, err)
 	config := d.TLS.Clone()
 	config.Certificates = []tls.Certificate{certificate}
 	pump, err := fixture.Dial(d.T.Context(), fmt.Sprint("localhost:", d.Server.MQTTPort), config, mqtt.V5)
-	d.Must(err)
+	require.OK(d.T, err)
 	defer pump.Close()
 	pump.Write(&mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: "d:plain1:pump:p7"})
 	if ack, _ := pump.Next().(*mqtt.Connack); ack == nil || ack.Code != 0 {

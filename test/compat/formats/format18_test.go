@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
 
@@ -78,7 +79,7 @@ func keepsPeople(d *fixture.Installation) {
 // keepsMembers checks the members of format 18, and returns them by name.
 func keepsMembers(d *fixture.Installation) map[string]client.Member {
 	var list struct{ Items []client.Member }
-	d.Must(json.Unmarshal([]byte(asSaved(d, "", "member", "list", "--json")), &list))
+	require.OK(d.T, json.Unmarshal([]byte(asSaved(d, "", "member", "list", "--json")), &list))
 	members := map[string]client.Member{}
 	var got []string
 	for _, m := range list.Items {

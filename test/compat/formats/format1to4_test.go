@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 	"github.com/keepmq/keepmq/test/framework/server"
@@ -22,7 +23,7 @@ import (
 func unpackQueued(t *testing.T, name string) *fixture.Installation {
 	d := unpack(t, name)
 	password, err := os.ReadFile(filepath.Join(d.Home, "password"))
-	d.Must(err)
+	require.OK(t, err)
 	d.User.Username, d.User.Password = "plain1/someone", strings.TrimSpace(string(password))
 	return d
 }
@@ -69,7 +70,7 @@ func TestFormat4(t *testing.T) {
 func hasOldDestinations(d *fixture.Installation) {
 	t := d.T
 	apiKey, err := os.ReadFile(filepath.Join(d.Home, "apikey"))
-	d.Must(err)
+	require.OK(d.T, err)
 	key, token, _ := strings.Cut(strings.TrimSpace(string(apiKey)), ":")
 	d.Start()
 	defer d.Server.Kill()
@@ -77,12 +78,12 @@ func hasOldDestinations(d *fixture.Installation) {
 	defer transport.CloseIdleConnections()
 	api := keepmq.Client{Server: fmt.Sprint("https://localhost:", d.Server.HTTPSPort), Key: key, Token: token, HTTP: &http.Client{Transport: transport}}
 	hooks, err := api.ListWebhooks(t.Context(), "plain1")
-	d.Must(err)
+	require.OK(d.T, err)
 	if len(hooks.Items) != 1 || hooks.Items[0].Events != "artifact.*" || hooks.Items[0].Withheld != "" {
 		t.Errorf("webhooks: %+v", hooks.Items)
 	}
 	list, err := api.GetAlertEmails(t.Context(), "plain1")
-	d.Must(err)
+	require.OK(d.T, err)
 	if !slices.Equal(list.Emails, []string{"ops@example.com"}) || list.Withheld != "" {
 		t.Errorf("addresses: %+v", list)
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
 
@@ -29,7 +30,7 @@ func TestFormat4History(t *testing.T) {
 func hasOldHistory(d *fixture.Installation) {
 	saved := func(name string) []byte {
 		b, err := os.ReadFile(filepath.Join(d.Home, name))
-		d.Must(err)
+		require.OK(d.T, err)
 		return b
 	}
 	key, token, _ := strings.Cut(strings.TrimSpace(string(saved("apikey"))), ":")
@@ -40,13 +41,13 @@ func hasOldHistory(d *fixture.Installation) {
 	get := func(path string) []byte {
 		address := fmt.Sprint("https://localhost:", d.Server.HTTPSPort, "/api/v1/orgs/plain1/", path)
 		r, err := http.NewRequestWithContext(d.T.Context(), http.MethodGet, address, nil)
-		d.Must(err)
+		require.OK(d.T, err)
 		r.SetBasicAuth(key, token)
 		answer, err := transport.RoundTrip(r)
-		d.Must(err)
+		require.OK(d.T, err)
 		defer answer.Body.Close()
 		b, err := io.ReadAll(answer.Body)
-		d.Must(err)
+		require.OK(d.T, err)
 		if answer.StatusCode != http.StatusOK {
 			d.T.Fatalf("%s: %s", path, b)
 		}
@@ -59,8 +60,8 @@ func hasOldHistory(d *fixture.Installation) {
 	}
 	for file, step := range map[string]string{"minutes.json": "60", "days.json": "86400"} {
 		var got, want struct{ Items []any }
-		d.Must(json.Unmarshal(get("readings"+period+"&device=hall&channel=celsius&step="+step), &got))
-		d.Must(json.Unmarshal(saved(file), &want))
+		require.OK(d.T, json.Unmarshal(get("readings"+period+"&device=hall&channel=celsius&step="+step), &got))
+		require.OK(d.T, json.Unmarshal(saved(file), &want))
 		if len(want.Items) == 0 || !reflect.DeepEqual(got, want) {
 			d.T.Errorf("%s: %d aggregates, want %d, or they differ", file, len(got.Items), len(want.Items))
 		}
@@ -68,7 +69,7 @@ func hasOldHistory(d *fixture.Installation) {
 	var alarms struct {
 		Items []struct{ Rule, State string }
 	}
-	d.Must(json.Unmarshal(get("alarms"), &alarms))
+	require.OK(d.T, json.Unmarshal(get("alarms"), &alarms))
 	if got := fmt.Sprint(alarms.Items); got != "[{Warm active}]" {
 		d.T.Errorf("alarms: %s", got)
 	}

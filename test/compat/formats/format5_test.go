@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
 
@@ -28,8 +29,8 @@ func hasOldRollout(d *fixture.Installation) {
 		Devices         map[string]string
 	}
 	text, err := os.ReadFile(filepath.Join(d.Home, "secrets.json"))
-	d.Must(err)
-	d.Must(json.Unmarshal(text, &secrets))
+	require.OK(d.T, err)
+	require.OK(d.T, json.Unmarshal(text, &secrets))
 	d.Org = secrets.Org
 	d.Start()
 	defer d.Server.Kill()
@@ -48,10 +49,10 @@ func hasOldRollout(d *fixture.Installation) {
 		HTTP:   &http.Client{Transport: transport},
 	}
 	rollouts, err := api.ListRollouts(d.T.Context(), d.Org, keepmq.ListRolloutsQuery{})
-	d.Must(err)
+	require.OK(d.T, err)
 	d.Await("the devices show what they run", func() bool {
 		devices, err := api.ListRolloutDevices(d.T.Context(), d.Org, rollouts.Items[0].ID, keepmq.ListRolloutDevicesQuery{})
-		d.Must(err)
+		require.OK(d.T, err)
 		got := ""
 		for _, x := range devices.Items {
 			got += fmt.Sprintf("%s is %s on %q; ", x.ID, x.State, x.Runs)

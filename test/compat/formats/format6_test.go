@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
 
@@ -25,8 +26,8 @@ func TestFormat6(t *testing.T) {
 func hasOldEdgeVersions(d *fixture.Installation) {
 	var secrets struct{ Org, Key, Token, Text string }
 	text, err := os.ReadFile(filepath.Join(d.Home, "secrets.json"))
-	d.Must(err)
-	d.Must(json.Unmarshal(text, &secrets))
+	require.OK(d.T, err)
+	require.OK(d.T, json.Unmarshal(text, &secrets))
 	d.Start()
 	defer d.Server.Kill()
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
@@ -26,8 +27,8 @@ func TestFormat7(t *testing.T) {
 func hasOldTopics(d *fixture.Installation) {
 	var secrets struct{ Key, Token, HomeKey, HomeToken, DeviceToken string }
 	text, err := os.ReadFile(filepath.Join(d.Home, "secrets.json"))
-	d.Must(err)
-	d.Must(json.Unmarshal(text, &secrets))
+	require.OK(d.T, err)
+	require.OK(d.T, json.Unmarshal(text, &secrets))
 	d.Start()
 	defer d.Server.Kill()
 
@@ -37,7 +38,7 @@ func hasOldTopics(d *fixture.Installation) {
 	address := fmt.Sprint("https://localhost:", d.Server.HTTPSPort)
 	api := keepmq.Client{Server: address, Key: secrets.Key, Token: secrets.Token, HTTP: &http.Client{Transport: transport}}
 	_, err = api.PutMapping(ctx, "plant1", "meter", keepmq.Mapping{Events: []string{"site/+/{device}/data"}})
-	d.Must(err)
+	require.OK(d.T, err)
 	d.Await("the retained message gives a device", func() bool {
 		_, err := api.GetDevice(ctx, "plant1", "meter", "m2")
 		return err == nil

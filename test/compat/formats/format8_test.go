@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
 
@@ -28,7 +29,7 @@ func hasOldDashboards(d *fixture.Installation) {
 	ctx := d.T.Context()
 	api := keepmq.Client{Server: fmt.Sprint("https://localhost:", d.Server.HTTPSPort), HTTP: &http.Client{Transport: transport}}
 	session, err := api.LogIn(ctx, keepmq.LogIn{Email: "ann@example.com", Password: "three cold rooms in Bremen"})
-	d.Must(err)
+	require.OK(d.T, err)
 	api.Token = session.Token
 
 	found, err := api.ListDevices(ctx, d.Org, keepmq.ListDevicesQuery{Search: "bremen 55013"})
@@ -36,11 +37,11 @@ func hasOldDashboards(d *fixture.Installation) {
 		d.T.Errorf("the search finds %+v: %v", found, err)
 	}
 	all, err := api.ListDashboards(ctx, d.Org)
-	d.Must(err)
+	require.OK(d.T, err)
 	var got []string
 	for _, old := range all.Items {
 		saved, err := api.PutDashboard(ctx, d.Org, old.ID, old.Definition)
-		d.Must(err)
+		require.OK(d.T, err)
 		got = append(got, saved.Definition.Name, saved.Sharing.Audience)
 		for _, panel := range saved.Definition.Panels {
 			got = append(got, panel.Sources[0].Device+"/"+panel.Sources[0].Channel)

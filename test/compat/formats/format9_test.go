@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
 
@@ -27,8 +28,8 @@ func TestFormat9(t *testing.T) {
 func hasOldConnector(d *fixture.Installation) {
 	var old struct{ Key, Token, Service, Connector string }
 	text, err := os.ReadFile(filepath.Join(d.Home, "connector.json"))
-	d.Must(err)
-	d.Must(json.Unmarshal(text, &old))
+	require.OK(d.T, err)
+	require.OK(d.T, json.Unmarshal(text, &old))
 	var mu sync.Mutex
 	var got, want []string
 	receiver := httptest.NewTLSServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

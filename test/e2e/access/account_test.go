@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 )
@@ -154,7 +155,7 @@ func (s *site) newOperator() *account {
 	a.call(http.MethodPost, "/api/v1/sign-in", object{"code": s.LoginCode}, &signedIn)
 	a.bearer, a.person = signedIn.Token, signedIn.Me.ID
 	link, err := url.Parse(s.SignInURL)
-	s.must(err)
+	require.OK(s.t, err)
 	a.signIn(link.Path, nil)
 	return a
 }
@@ -197,7 +198,7 @@ func (a *account) openStream() {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	a.closeStream = cancel
 	res, err := s.http.Do(a.newRequest(http.MethodGet, "/events?org="+s.org, nil).WithContext(ctx))
-	s.must(err)
+	require.OK(s.t, err)
 	var reader sync.WaitGroup
 	s.t.Cleanup(reader.Wait)
 	reader.Go(func() {
@@ -214,15 +215,15 @@ func (a *account) collect() {
 	if s.covers(a.rights, s.receive...) {
 		// The yard's alarm was acknowledged first, so this is the last message.
 		acknowledged := marker{text: `"state":"acknowledged"`}
-		s.await("the acknowledgement", func() bool { return slices.Contains(a.placesOf(acknowledged), viaMQTT+s.hall.alarms) })
-		s.await("live readings", func() bool { return hasPrefix(a.placesOf(marker{text: hallText}), viaStream) })
+		require.Eventually(s.t, timeout, "the acknowledgement", func() bool { return slices.Contains(a.placesOf(acknowledged), viaMQTT+s.hall.alarms) })
+		require.Eventually(s.t, timeout, "live readings", func() bool { return hasPrefix(a.placesOf(marker{text: hallText}), viaStream) })
 	}
 	a.mqtt.ping()
 	if a.mailed {
 		a.collectMail(a.email)
 	}
 	if a.hook != "" {
-		s.await("webhooks", func() bool { return hasAllAlerts(s.hooks.received(a.hook)) })
+		require.Eventually(s.t, timeout, "webhooks", func() bool { return hasAllAlerts(s.hooks.received(a.hook)) })
 		a.note(viaWebhook, s.hooks.received(a.hook))
 	}
 }
@@ -233,7 +234,7 @@ const wordJoiner = "\u2060"
 // collectMail waits for the e-mails about the planted alerts, and notes them.
 func (a *account) collectMail(address string) {
 	var text string
-	a.site.await("e-mails to "+address, func() bool {
+	require.Eventually(a.site.t, timeout, "e-mails to "+address, func() bool {
 		text = ""
 		for _, l := range a.site.mail.All(address) {
 			text += l.Text + "\n"

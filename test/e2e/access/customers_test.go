@@ -15,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
@@ -151,9 +152,9 @@ func (a *account) rotate(device string, rotation object) credential {
 // enrol exchanges an enrolment token for a certificate, and reports whether that has worked.
 func (s *site) enrol(device, token string) (credential, bool) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	s.must(err)
+	require.OK(s.t, err)
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
-	s.must(err)
+	require.OK(s.t, err)
 	csr := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der})
 	typ, id, _ := strings.Cut(device, ":")
 	nobody := &account{site: s}
@@ -181,7 +182,7 @@ func (s *site) dial(with credential) *connection {
 	config := s.TLS().Clone()
 	config.Certificates = with.certificates
 	wire, err := fixture.Dial(s.t.Context(), fmt.Sprint("127.0.0.1:", s.MQTTPort), config, mqtt.V5)
-	s.must(err)
+	require.OK(s.t, err)
 	class := "d:"
 	if strings.HasPrefix(with.device, "hub:") {
 		class = "g:"
@@ -241,7 +242,7 @@ func (s *site) report(device credential, customer string) bool {
 	}
 	defer c.Close()
 	s.expect(c.publishes("iotdevice-1/mgmt/manage", `{"d": {"metadata": {"customer": "`+customer+`"}}}`), "the report is accepted")
-	s.await("the report", func() bool {
+	require.Eventually(s.t, timeout, "the report", func() bool {
 		return reflect.DeepEqual(s.operator.try("GET "+devicePath(device.device), nil).field("metadata"), object{"customer": customer})
 	})
 	return true

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/integration/compat"
@@ -107,7 +108,7 @@ func (s *site) routes(owner *account) []route {
 
 	for _, file := range []string{"web/api/routes.go", "web/console/routes.go", "ota/deviceapi/ota.go"} {
 		text, err := os.ReadFile("../../../internal/" + file)
-		s.must(err)
+		require.OK(s.t, err)
 		source := strings.ReplaceAll(string(text), `"+base+"`, "/api/v1")
 		found := handledGET.FindAllStringSubmatch(source, -1)
 		if len(found) == 0 {

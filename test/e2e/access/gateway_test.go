@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 )
 
@@ -33,7 +34,7 @@ func TestSharedGatewayIsOutOfACustomersControl(t *testing.T) {
 	connected := s.dial(hub)
 	defer connected.Close()
 	listed := func() bool { return strings.Contains(north.succeeds("GET /clients", nil).body, "hub:h") }
-	s.await("north sees its hub's connection", listed)
+	require.Eventually(t, timeout, "north sees its hub's connection", listed)
 	owner.succeeds("PATCH /devices/pump/b", attachment)
 	for request, in := range map[string]any{
 		"POST /clients/disconnect":       object{"client_id": "g:" + s.org + ":hub:h"},
@@ -75,7 +76,7 @@ func TestGatewayStaysWithinTheGroupsOfItsToken(t *testing.T) {
 	defer hub.Close()
 	s.expect(hub.actsFor("pump:a") && s.pollsFor(token.token, "pump:a"), "the hub acts for north's pump")
 	owner.isWarned("PATCH /devices/pump/a", belongsTo("south"), limitedCredential)
-	s.await("the connected hub loses the pump", func() bool { return !hub.actsFor("pump:a") })
+	require.Eventually(t, timeout, "the connected hub loses the pump", func() bool { return !hub.actsFor("pump:a") })
 	for _, page := range []string{s.path("/devices/pump/a"), s.path("/devices/hub/h"), "/devices/one?type=pump&id=a&org=" + s.org} {
 		s.expect(strings.Contains(s.send(owner.newRequest("GET", page, nil)).body, limitedCredential), page+" says why")
 	}
@@ -96,7 +97,7 @@ func TestConnectedGatewayFollowsAGroupWithoutCondition(t *testing.T) {
 	hub := s.dial(token)
 	defer hub.Close()
 	owner.isWarned("PATCH /groups/hall/devices", object{"remove": []object{pump}}, limitedCredential)
-	s.await("the hub loses the pump", func() bool { return !hub.actsFor("pump:a") })
+	require.Eventually(t, timeout, "the hub loses the pump", func() bool { return !hub.actsFor("pump:a") })
 	owner.succeeds("PATCH /groups/hall/devices", object{"add": []object{pump}})
 	s.expect(s.actsFor(token, "pump:a"), "the hub has the pump again")
 	owner.isWarned("DELETE /groups/hall", nil, "no longer acts for")

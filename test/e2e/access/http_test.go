@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/warning"
 )
 
@@ -36,11 +37,11 @@ func (a *account) newRequest(method, address string, in any) *http.Request {
 	body, isRaw := in.(rawBody)
 	if in != nil && !isRaw {
 		text, err := json.Marshal(in)
-		a.site.must(err)
+		require.OK(a.site.t, err)
 		body = rawBody{"application/json", string(text)}
 	}
 	req, err := http.NewRequest(method, fmt.Sprint("https://localhost:", a.site.HTTPSPort, address), strings.NewReader(body.content))
-	a.site.must(err)
+	require.OK(a.site.t, err)
 	if in != nil {
 		req.Header.Set("Content-Type", body.contentType)
 	}
@@ -63,7 +64,7 @@ func (a *account) newRequest(method, address string, in any) *http.Request {
 func (s *site) send(req *http.Request) answer {
 	s.t.Helper()
 	res, err := s.http.Do(req)
-	s.must(err)
+	require.OK(s.t, err)
 	defer res.Body.Close()
 	x := answer{status: res.StatusCode, contentType: res.Header.Get("Content-Type"), cookies: res.Cookies()}
 	x.warnings = strings.Join(warning.ReadHeaders(res.Header), "\n")
@@ -71,7 +72,7 @@ func (s *site) send(req *http.Request) answer {
 		return x
 	}
 	body, err := io.ReadAll(res.Body)
-	s.must(err)
+	require.OK(s.t, err)
 	x.body = string(body)
 	if x.contentType == "application/zip" {
 		x.body = s.unzip(x.body)
@@ -81,14 +82,14 @@ func (s *site) send(req *http.Request) answer {
 
 func (s *site) unzip(content string) string {
 	archive, err := zip.NewReader(strings.NewReader(content), int64(len(content)))
-	s.must(err)
+	require.OK(s.t, err)
 	var all strings.Builder
 	for _, f := range archive.File {
 		r, err := f.Open()
-		s.must(err)
+		require.OK(s.t, err)
 		_, err = io.Copy(&all, r)
-		s.must(err)
-		s.must(r.Close())
+		require.OK(s.t, err)
+		require.OK(s.t, r.Close())
 	}
 	return all.String()
 }
@@ -101,7 +102,7 @@ func (a *account) call(method, address string, in, out any) {
 		a.site.t.Fatalf("%s: %s %s: %d %s", a.name, method, address, x.status, x.body)
 	}
 	if out != nil {
-		a.site.must(json.Unmarshal([]byte(x.body), out))
+		require.OK(a.site.t, json.Unmarshal([]byte(x.body), out))
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // A leaver is a member with a link, a route, an automation, an invitation and a queued command.
@@ -34,7 +36,7 @@ func newLeaver(t *testing.T, rights object) leaver {
 
 func (l leaver) pathOf(address string) string {
 	parsed, err := url.Parse(address)
-	l.must(err)
+	require.OK(l.t, err)
 	return parsed.Path
 }
 
@@ -83,7 +85,7 @@ func TestHandOverKeepsThingsRunning(t *testing.T) {
 	var result struct {
 		Items []struct{ Kind, Token string }
 	}
-	l.must(json.Unmarshal([]byte(l.operator.succeeds(l.removal(), object{"default": "hand_over", "new_tokens": true}).body), &result))
+	require.OK(t, json.Unmarshal([]byte(l.operator.succeeds(l.removal(), object{"default": "hand_over", "new_tokens": true}).body), &result))
 	renewed := ""
 	for _, item := range result.Items {
 		if item.Kind == "link" {

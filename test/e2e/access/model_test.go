@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -181,7 +182,7 @@ func (m *model) checkHub(c *customer, name string, hub *connection) {
 	for _, device := range append(slices.Clone(modelPumps), name) {
 		m.commands.publish(topicOf(device, "cmd"), device)
 	}
-	m.await("the last command", func() bool {
+	require.Eventually(m.t, timeout, "the last command", func() bool {
 		hub.ask(&mqtt.Pingreq{})
 		return slices.Contains(hub.received, name)
 	})

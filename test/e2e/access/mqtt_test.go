@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -26,7 +27,7 @@ type mqttClient struct {
 
 func (s *site) connect(l login) *mqttClient {
 	conn, err := tls.Dial("tcp", fmt.Sprint("127.0.0.1:", s.MQTTPort), s.TLS())
-	s.must(err)
+	require.OK(s.t, err)
 	c := &mqttClient{site: s, conn: conn, answers: make(chan mqtt.Packet, 8), receive: func(string, string) {}}
 	var reader sync.WaitGroup
 	reader.Go(c.read)
@@ -64,7 +65,7 @@ func (c *mqttClient) read() {
 // ask sends a packet and returns the server's answer.
 func (c *mqttClient) ask(p mqtt.Packet) mqtt.Packet {
 	_, err := c.conn.Write(p.Append(nil, mqtt.V5))
-	c.site.must(err)
+	require.OK(c.site.t, err)
 	select {
 	case answer := <-c.answers:
 		return answer
@@ -95,7 +96,7 @@ func (c *mqttClient) subscribeToAll(receive func(topic, payload string)) {
 	c.mu.Unlock()
 	system := auth.Principal{Org: auth.OrgID(c.site.org), Kind: auth.System, ID: "test"}
 	grant, err := profile.Grant(c.site.profile, profile.Identity{Ref: auth.Ref{Principal: system}})
-	c.site.must(err)
+	require.OK(c.site.t, err)
 	subscribe := &mqtt.Subscribe{PacketID: 1, Subscriptions: []mqtt.Subscription{{Filter: "#"}}}
 	for _, rule := range grant.Rules(auth.Subscribe) {
 		subscribe.Subscriptions = append(subscribe.Subscriptions, mqtt.Subscription{Filter: rule.Filter.String()})

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 )
 
@@ -95,7 +96,7 @@ func (s *site) plantMessages(owner *account) {
 
 	var alarms struct{ Items []struct{ ID, Device string } }
 	var alerts struct{ Items []struct{ ID, Rule string } }
-	s.await("two alarms and a notice", func() bool {
+	require.Eventually(s.t, timeout, "two alarms and a notice", func() bool {
 		owner.call(http.MethodGet, s.path("/alarms"), nil, &alarms)
 		owner.call(http.MethodGet, s.path("/alerts"), nil, &alerts)
 		s.alerts = nil
@@ -115,7 +116,7 @@ func (s *site) plantMessages(owner *account) {
 	}
 	for _, ack := range []struct{ id, comment string }{{s.otherAlarm, yardComment}, {s.alarm, hallComment}} {
 		owner.call(http.MethodPost, s.path("/alarms/"+ack.id+"/acknowledge"), object{"comment": ack.comment}, nil)
-		s.await("the comment", func() bool { return hasPrefix(owner.placesOf(marker{text: ack.comment}), viaMQTT) })
+		require.Eventually(s.t, timeout, "the comment", func() bool { return hasPrefix(owner.placesOf(marker{text: ack.comment}), viaMQTT) })
 	}
 }
 
@@ -129,12 +130,12 @@ func (s *site) configureState(owner *account) {
 	}
 	var form bytes.Buffer
 	w := multipart.NewWriter(&form)
-	s.must(w.WriteField("name", "note"))
+	require.OK(s.t, w.WriteField("name", "note"))
 	file, err := w.CreateFormFile("schemaFile", "note.json")
-	s.must(err)
+	require.OK(s.t, err)
 	_, err = io.WriteString(file, `{"type":"object","properties":{"note":{"type":"string"}}}`)
-	s.must(err)
-	s.must(w.Close())
+	require.OK(s.t, err)
+	require.OK(s.t, w.Close())
 	schema := create("/schemas", rawBody{w.FormDataContentType(), form.String()})
 
 	event := create("/event/types", object{"name": "status", "schemaId": schema})
@@ -157,5 +158,5 @@ func (s *site) plantDownload(owner *account) {
 	download := owner.newRequest(http.MethodGet, content, nil)
 	download.Header.Set("User-Agent", downloadAgent)
 	s.send(download)
-	s.await("the download's webhook", func() bool { return strings.Contains(s.hooks.received(owner.hook), downloadAgent) })
+	require.Eventually(s.t, timeout, "the download's webhook", func() bool { return strings.Contains(s.hooks.received(owner.hook), downloadAgent) })
 }

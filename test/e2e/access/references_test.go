@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/operations/catalog"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
@@ -198,7 +199,7 @@ func (n namesake) dashboard(sharing object) (path string) {
 
 func (n namesake) link(terms object) func() bool {
 	address, err := url.Parse(n.operator.succeeds("POST "+n.dashboard(object{"audience": "org"})+"/links", terms).text("url"))
-	n.must(err)
+	require.OK(n.t, err)
 	nobody := &account{site: n.site}
 	return func() bool { return n.send(nobody.newRequest("GET", address.Path, nil)).ok() }
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/test/framework/mailbox"
@@ -85,24 +86,17 @@ func newSite(t *testing.T, profileName string) *site {
 	return s
 }
 
-func (s *site) must(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
-}
-
 func (s *site) writeConfig() string {
 	dir := s.t.TempDir()
 	ca, config := filepath.Join(dir, "webhooks.pem"), filepath.Join(dir, "keepmq.yaml")
-	s.must(os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.hooks.Certificate().Raw}), 0o600))
+	require.OK(s.t, os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.hooks.Certificate().Raw}), 0o600))
 	const text = `alerts:
   recipients: [%s]
   webhook_allow: [127.0.0.1/32]
   webhook_ca: %s
   mail: {server: %q, from: keepmq@example.org, ca: %s}
 `
-	s.must(os.WriteFile(config, fmt.Appendf(nil, text, operatorAddress, ca, s.mail.Addr, s.mail.CA(s.t)), 0o600))
+	require.OK(s.t, os.WriteFile(config, fmt.Appendf(nil, text, operatorAddress, ca, s.mail.Addr, s.mail.CA(s.t)), 0o600))
 	return config
 }
 
@@ -143,18 +137,6 @@ func (s *site) addSecret(kind, secret string) {
 // covers reports whether rights include all of ps for the hall's source.
 func (s *site) covers(rights rbac.Held, ps ...rbac.Permission) bool {
 	return marker{needs: ps, wholeOrg: s.profile != profile.IoT2}.allows(rights)
-}
-
-// await waits until done reports true.
-func (s *site) await(what string, done func() bool) {
-	s.t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(timeout); !done(); <-tick.C {
-		if time.Now().After(end) {
-			s.t.Fatalf("%s: not within %v", what, timeout)
-		}
-	}
 }
 
 // A receiver takes the deliveries of webhooks, and keeps their bodies by path.

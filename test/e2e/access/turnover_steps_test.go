@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // maxAssets bounds the keys and links that are checked after each step. Of those that have ended, the oldest are forgotten.
@@ -68,18 +70,18 @@ func (f *firm) signIn(c *colleague) {
 func (f *firm) throughProvider(name string) *account {
 	a := &account{site: f.site, name: name}
 	begun, err := f.http.Do(a.newRequest(http.MethodGet, "/sign-in/with/"+f.org+"/staff", nil))
-	f.must(err)
-	f.must(begun.Body.Close())
+	require.OK(f.t, err)
+	require.OK(f.t, begun.Body.Close())
 	if begun.StatusCode != http.StatusSeeOther {
 		return nil
 	}
 	browser := *f.directory.Client()
 	browser.CheckRedirect = f.http.CheckRedirect
 	answered, err := browser.Get(begun.Header.Get("Location"))
-	f.must(err)
-	f.must(answered.Body.Close())
+	require.OK(f.t, err)
+	require.OK(f.t, answered.Body.Close())
 	back, err := url.Parse(answered.Header.Get("Location"))
-	f.must(err)
+	require.OK(f.t, err)
 	a.cookie = begun.Cookies()[0]
 	finished := f.send(a.newRequest(http.MethodGet, back.RequestURI(), nil))
 	if !finished.ok() {
@@ -135,7 +137,7 @@ func (f *firm) makeKey(c *colleague) {
 
 func (f *firm) pathOf(address string) string {
 	parsed, err := url.Parse(address)
-	f.must(err)
+	require.OK(f.t, err)
 	return parsed.Path
 }
 
@@ -208,7 +210,7 @@ func (f *firm) remove(c *colleague) {
 		return
 	}
 	var was listed
-	f.must(json.Unmarshal([]byte(member.body), &was))
+	require.OK(f.t, json.Unmarshal([]byte(member.body), &was))
 	removal := object{"default": "end"}
 	if !f.chance(3) {
 		removal = object{"default": "hand_over", "new_tokens": f.chance(2)}
@@ -217,7 +219,7 @@ func (f *firm) remove(c *colleague) {
 	var result struct {
 		Items []struct{ Item, Result, Token string }
 	}
-	f.must(json.Unmarshal([]byte(f.operator.succeeds("POST /members/"+c.name+"@example.com/removal", removal).body), &result))
+	require.OK(f.t, json.Unmarshal([]byte(f.operator.succeeds("POST /members/"+c.name+"@example.com/removal", removal).body), &result))
 	c.decided = decisions{removed: true}
 	f.happened["removal"]++
 
@@ -297,7 +299,7 @@ func (f *firm) changeProvider(proposal object, change func()) {
 	var preview struct {
 		Items []struct{ Person, Loses string }
 	}
-	f.must(json.Unmarshal([]byte(f.operator.succeeds("POST /sign-in-providers/staff/preview", proposal).body), &preview))
+	require.OK(f.t, json.Unmarshal([]byte(f.operator.succeeds("POST /sign-in-providers/staff/preview", proposal).body), &preview))
 	named := map[string]bool{}
 	for _, loss := range preview.Items {
 		named[loss.Person] = true

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/oidc/oidctest"
 	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/mqtt"
@@ -146,8 +147,8 @@ func newFirm(t *testing.T, seed uint64) *firm {
 	f := &firm{site: s, random: rand.New(rand.NewPCG(seed, 0)), directory: oidctest.New(t), happened: map[string]int{}}
 	dir := t.TempDir()
 	ca, config := filepath.Join(dir, "provider.pem"), filepath.Join(dir, "keepmq.yaml")
-	s.must(os.WriteFile(ca, []byte(fixture.CertificateOf(f.directory.Server)), 0o600))
-	s.must(os.WriteFile(config, fmt.Appendf(nil, "sign_in: {provider_allow: [127.0.0.1/32], provider_ca: %s}\n", ca), 0o600))
+	require.OK(t, os.WriteFile(ca, []byte(fixture.CertificateOf(f.directory.Server)), 0o600))
+	require.OK(t, os.WriteFile(config, fmt.Appendf(nil, "sign_in: {provider_allow: [127.0.0.1/32], provider_ca: %s}\n", ca), 0o600))
 	s.Server = server.Start(t, filepath.Join(dir, "data"), "--config", config)
 	s.http = &http.Client{
 		Transport:     &http.Transport{TLSClientConfig: s.TLS(), MaxIdleConnsPerHost: 4},
@@ -182,7 +183,7 @@ func newFirm(t *testing.T, seed uint64) *firm {
 // list returns the items of one of the owner's lists.
 func (f *firm) list(path string) []listed {
 	var page struct{ Items []listed }
-	f.must(json.Unmarshal([]byte(f.operator.succeeds("GET "+path, nil).body), &page))
+	require.OK(f.t, json.Unmarshal([]byte(f.operator.succeeds("GET "+path, nil).body), &page))
 	return page.Items
 }
 
@@ -255,7 +256,7 @@ func (f *firm) checkKey(a *asset, x listed, isShownWorking bool, owner reach) {
 	f.happened[map[bool]string{true: "key works", false: "key is refused"}[got.hall]]++
 
 	if a.standing != nil && !want.hall {
-		f.await("the end of the connection of "+a.id, func() bool { return a.standing.ask(&mqtt.Pingreq{}) == nil })
+		require.Eventually(f.t, timeout, "the end of the connection of "+a.id, func() bool { return a.standing.ask(&mqtt.Pingreq{}) == nil })
 		a.disconnect()
 		f.expect(f.connectKey(a.key) == nil, "key "+a.id+" connects again")
 	}
@@ -267,7 +268,9 @@ func (f *firm) checkKey(a *asset, x listed, isShownWorking bool, owner reach) {
 		f.expect(a.standing != nil, "key "+a.id+" connects")
 		a.standing.ask(&mqtt.Subscribe{PacketID: 1, Subscriptions: []mqtt.Subscription{{Filter: "iot-2/type/+/id/+/evt/+/fmt/+"}}})
 	}
-	f.await(fmt.Sprintf("key %s gets the yard's events: %v", a.id, want.yard), func() bool { return f.getsYard(a.standing) == want.yard })
+	require.Eventually(f.t, timeout, fmt.Sprintf("key %s gets the yard's events: %v", a.id, want.yard), func() bool {
+		return f.getsYard(a.standing) == want.yard
+	})
 }
 
 // getsYard publishes an event of the yard and then one of the hall, and reports whether the first has arrived before the second.
@@ -276,7 +279,7 @@ func (f *firm) getsYard(c *connection) bool {
 	yard, hall := fmt.Sprint("yard ", f.published), fmt.Sprint("hall ", f.published)
 	f.expect(f.publisher.publishes(topicOf("pump:yard", "evt"), yard) && f.publisher.publishes(topicOf("pump:hall", "evt"), hall), "the owner publishes")
 	c.received = nil
-	f.await("the hall's event", func() bool {
+	require.Eventually(f.t, timeout, "the hall's event", func() bool {
 		f.expect(c.ask(&mqtt.Pingreq{}) != nil, "a key that works stays connected")
 		return slices.Contains(c.received, hall)
 	})
@@ -286,7 +289,7 @@ func (f *firm) getsYard(c *connection) bool {
 // connectKey returns nil if an API key is refused.
 func (f *firm) connectKey(key *account) *connection {
 	wire, err := fixture.Dial(f.t.Context(), fmt.Sprint("127.0.0.1:", f.MQTTPort), f.TLS(), mqtt.V5)
-	f.must(err)
+	require.OK(f.t, err)
 	c := &connection{Wire: wire}
 	connect := &mqtt.Connect{Version: mqtt.V5, CleanStart: true, KeepAlive: 3600, ClientID: "a:" + f.org + ":" + key.token[:8],
 		Username: mqtt.Some(key.key), Password: []byte(key.token)}

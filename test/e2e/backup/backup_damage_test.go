@@ -12,6 +12,7 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/operations/backup/archive"
 	"github.com/keepmq/keepmq/internal/operations/backup/place"
 	"github.com/keepmq/keepmq/test/framework/fixture"
@@ -27,18 +28,18 @@ var (
 func backupFiles(d *fixture.Installation, dir string) map[string][]string {
 	ctx := d.T.Context()
 	p, err := place.Open(ctx, place.Access{Address: dir})
-	d.Must(err)
+	require.OK(d.T, err)
 	defer p.Close()
 	operator, err := age.ParseIdentities(strings.NewReader(d.Read("key.txt")))
-	d.Must(err)
+	require.OK(d.T, err)
 	b, err := archive.Archive{Place: p}.At(ctx, time.Time{})
-	d.Must(err)
+	require.OK(d.T, err)
 	files := map[string][]string{"owner": {"owner"}, "index": {"backups/" + b.Time.Format("2006-01-02T150405.000Z")}}
 	for name, part := range b.Parts {
 		key, err := b.Unlock(ctx, name, operator)
-		d.Must(err)
+		require.OK(d.T, err)
 		r, err := b.Open(name, key)
-		d.Must(err)
+		require.OK(d.T, err)
 		kind := strings.Replace(name, d.Org, "fleet", 1) + " "
 		files[kind+"key"] = []string{filepath.Join("keys", name, part.Key)}
 		for stream, chunks := range r.Streams {
@@ -53,7 +54,7 @@ func backupFiles(d *fixture.Installation, dir string) map[string][]string {
 // spoil flips a bit of a file, overwrites some of it, cuts it, or deletes it.
 func spoil(d *fixture.Installation, r *rand.Rand, name string) {
 	b, err := os.ReadFile(name)
-	d.Must(err)
+	require.OK(d.T, err)
 	at := r.IntN(len(b))
 	switch r.IntN(4) {
 	case 0:
@@ -65,10 +66,10 @@ func spoil(d *fixture.Installation, r *rand.Rand, name string) {
 	case 2:
 		b = b[:at]
 	default:
-		d.Must(os.Remove(name))
+		require.OK(d.T, os.Remove(name))
 		return
 	}
-	d.Must(os.WriteFile(name, b, 0o600))
+	require.OK(d.T, os.WriteFile(name, b, 0o600))
 }
 
 // Each kind of file is damaged. A restore must bring back all else and name the loss, and
@@ -116,7 +117,7 @@ func TestDamagedBackup(t *testing.T) {
 		for range *damagePlaces {
 			dir, name := filepath.Join(t.TempDir(), "place"), files[c.kind][r.IntN(len(files[c.kind]))]
 			t.Log(c.kind, name)
-			d.Must(os.CopyFS(dir, os.DirFS(usb)))
+			require.OK(t, os.CopyFS(dir, os.DirFS(usb)))
 			both := []string{name, "copies/" + name}
 			first := 0
 			if c.copied {
@@ -138,9 +139,9 @@ func TestDamagedBackup(t *testing.T) {
 				copied := d.Restored(dir, []string{"--allow-loss"})
 				c.rest(copied)
 				copied.Server.Stop()
-				d.Must(os.RemoveAll(copied.Dir))
+				require.OK(t, os.RemoveAll(copied.Dir))
 			}
-			d.Must(os.RemoveAll(dir))
+			require.OK(t, os.RemoveAll(dir))
 		}
 	}
 
@@ -174,7 +175,7 @@ func TestLostArtifact(t *testing.T) {
 	live := "restore --yes --from " + usb + " --org " + d.Org
 	d.Typed(live, "again.\n$")
 	d.Typed("artifact pull fw", "Verified")
-	d.Must(os.Remove(d.Blobs()[0]))
+	require.OK(t, os.Remove(d.Blobs()[0]))
 	d.Send(`{"n":3}`)
 	d.Typed(live, "(?s)fw@1.*--allow-loss.*--at "+before)
 	has(d, 20, "[1 2 3]")
@@ -200,7 +201,7 @@ func TestLostArtifact(t *testing.T) {
 	d.Typed("backup verify", "undamaged")
 
 	// A file that rots in the data folder is backed up as it is.
-	d.Must(os.Truncate(d.Blobs()[0], 1000))
+	require.OK(t, os.Truncate(d.Blobs()[0], 1000))
 	d.Typed("backup create", "Last backup")
 	d.Typed("backup drill", "failed: only other backups.*fw@1")
 	d.Typed("restore --data new --from "+usb, "Taken from another backup: fw@1")
@@ -219,8 +220,8 @@ func TestLostOrganisation(t *testing.T) {
 	d.Typed("user create other --org plain1", "other")
 	d.Typed("backup create", "Last backup")
 	chunk := backupFiles(d, usb)["plain1 state"][0]
-	d.Must(os.Remove(filepath.Join(usb, chunk)))
-	d.Must(os.Remove(filepath.Join(usb, "copies", chunk)))
+	require.OK(t, os.Remove(filepath.Join(usb, chunk)))
+	require.OK(t, os.Remove(filepath.Join(usb, "copies", chunk)))
 	d.Typed("restore --yes --allow-loss --org plain1 --from "+usb, "(?s)undo a revocation.*--at "+regexp.QuoteMeta(older))
 	c := d.Restored(usb, []string{"--allow-loss"})
 	c.Typed("restore --yes --org plain1 --from "+usb+" --at "+older, "Restored")

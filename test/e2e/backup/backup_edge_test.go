@@ -12,25 +12,26 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
 
 // renewEdge renews the certificate of the stopped agent, and reports whether the server agreed.
 func renewEdge(d *fixture.Installation) bool {
 	pair, err := tls.X509KeyPair([]byte(d.Read("edge/certificate.pem")), []byte(d.Read("edge/key.pem")))
-	d.Must(err)
+	require.OK(d.T, err)
 	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, pair.PrivateKey)
-	d.Must(err)
+	require.OK(d.T, err)
 	body, err := json.Marshal(map[string]string{"csr": string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr}))})
-	d.Must(err)
+	require.OK(d.T, err)
 	config := d.Server.TLS()
 	config.Certificates = []tls.Certificate{pair}
 	web := http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}
 	res, err := web.Post(fmt.Sprint("https://localhost:", d.Server.HTTPSPort, "/api/v1/renew"), "application/json", bytes.NewReader(body))
-	d.Must(err)
+	require.OK(d.T, err)
 	defer res.Body.Close()
 	var out struct{ Certificate, Chain string }
-	d.Must(json.NewDecoder(res.Body).Decode(&out))
+	require.OK(d.T, json.NewDecoder(res.Body).Decode(&out))
 	if out.Certificate != "" {
 		d.File("edge/certificate.pem", out.Certificate+"\n"+out.Chain)
 	}

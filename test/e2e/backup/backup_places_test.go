@@ -12,6 +12,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 	"github.com/keepmq/keepmq/test/framework/server"
@@ -33,7 +34,7 @@ func TestBackupToS3(t *testing.T) {
 	t.Parallel()
 	d, ctx := newBackupFixture(t), context.Background()
 	s3, address, cert := d.MinIO()
-	d.Must(s3.EnableVersioning(ctx, "bucket"))
+	require.OK(t, s3.EnableVersioning(ctx, "bucket"))
 
 	d.Env = []string{"AWS_ACCESS_KEY_ID=tester", "AWS_SECRET_ACCESS_KEY=wrong"}
 	for _, step := range [][2]string{{"AWS_ENDPOINT_URL=http://" + address, "https"}, {"AWS_ENDPOINT_URL=https://" + address, "unknown authority"},
@@ -52,7 +53,7 @@ func TestBackupToSFTP(t *testing.T) {
 	sshd := testtool.Path(t, "sshd")
 	d := newBackupFixture(t)
 	for _, name := range []string{"host", "user"} {
-		d.Must(exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", filepath.Join(d.Home, name)).Run())
+		require.OK(t, exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", filepath.Join(d.Home, name)).Run())
 	}
 	_ = os.MkdirAll("/run/sshd", 0o755) // sshd needs it only as root
 	port := server.FreePort(d.T)

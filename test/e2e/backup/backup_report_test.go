@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/operations/backup/archive"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
@@ -17,7 +18,7 @@ func TestBackupNoticesWhatIsGone(t *testing.T) {
 	d, usb := newBackupFixture(t), t.TempDir()
 	d.Typed("backup create --to "+usb, "Last backup")
 	copies := fixture.Glob(usb, "copies/data/*/*")
-	d.Must(os.RemoveAll(filepath.Join(usb, "copies", "data")))
+	require.OK(t, os.RemoveAll(filepath.Join(usb, "copies", "data")))
 	d.Typed("backup verify", "is missing, and was repaired")
 	if got := fixture.Glob(usb, "copies/data/*/*"); len(got) != len(copies) {
 		t.Errorf("%d of %d copies are back", len(got), len(copies))
@@ -27,7 +28,7 @@ func TestBackupNoticesWhatIsGone(t *testing.T) {
 	first := backupPlace(d).Backups[0]
 	d.Typed("restore --data new --at 2020-01-01 --from "+usb, "the oldest is of "+regexp.QuoteMeta(first.Format(archive.TimeFormat)))
 	for _, index := range append(fixture.Glob(usb, "backups/*"), fixture.Glob(usb, "copies/backups/*")...) {
-		d.Must(os.Remove(index))
+		require.OK(t, os.Remove(index))
 	}
 	d.Typed("backup create", "Last backup")
 	d.Typed("alert list", "Backups have disappeared")

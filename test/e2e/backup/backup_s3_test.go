@@ -12,6 +12,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
 
@@ -23,7 +24,7 @@ func limitTo(d *fixture.Installation, address, cert, policy string) {
 		Client:  &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}}},
 		Options: credentials.STSAssumeRoleOptions{AccessKey: "tester", SecretKey: "not-a-secret", Policy: policy}}
 	keys, err := role.RetrieveWithCredContext(nil)
-	d.Must(err)
+	require.OK(d.T, err)
 	d.Env = []string{"AWS_ENDPOINT_URL=https://" + address, "AWS_CA_BUNDLE=" + cert,
 		"AWS_ACCESS_KEY_ID=" + keys.AccessKeyID, "AWS_SECRET_ACCESS_KEY=" + keys.SecretAccessKey, "AWS_SESSION_TOKEN=" + keys.SessionToken}
 }
@@ -34,12 +35,12 @@ func TestSmallestS3Policy(t *testing.T) {
 	d, ctx := newBackupFixture(t), t.Context()
 	s3, address, cert := d.MinIO()
 	manual, err := os.ReadFile("../../../docs/guides/backup.md")
-	d.Must(err)
+	require.OK(t, err)
 	policy := string(regexp.MustCompile("(?s)```json\n(.*?)```").FindSubmatch(manual)[1])
 	policy = strings.NewReplacer("BUCKET", "bucket", "PATH", "k").Replace(policy)
 	const create, stale = "backup create --to s3://bucket/k", "k/data/installation/00000000000000000000000000000000"
 	_, err = s3.PutObject(ctx, "bucket", stale, strings.NewReader("x"), 1, minio.PutObjectOptions{})
-	d.Must(err)
+	require.OK(t, err)
 	for _, permission := range []string{"s3:GetObject", "s3:PutObject", "s3:ListBucket", "s3:DeleteObject"} {
 		limitTo(d, address, cert, strings.Replace(policy, `"`+permission+`"`, `"s3:GetBucketLocation"`, 1))
 		d.Typed(create, "need .*"+permission)
@@ -60,10 +61,10 @@ func TestBucketWithObjectLock(t *testing.T) {
 	t.Parallel()
 	d, ctx := newBackupFixture(t), t.Context()
 	s3, address, cert := d.MinIO()
-	d.Must(s3.MakeBucket(ctx, "locked", minio.MakeBucketOptions{ObjectLocking: true}))
-	d.Must(s3.SetObjectLockConfig(ctx, "locked", new(minio.Governance), new(uint(1)), new(minio.Days)))
+	require.OK(t, s3.MakeBucket(ctx, "locked", minio.MakeBucketOptions{ObjectLocking: true}))
+	require.OK(t, s3.SetObjectLockConfig(ctx, "locked", new(minio.Governance), new(uint(1)), new(minio.Days)))
 	_, err := s3.PutObject(ctx, "locked", "data/installation/"+strings.Repeat("0", 32), strings.NewReader("x"), 1, minio.PutObjectOptions{SendContentMd5: true})
-	d.Must(err)
+	require.OK(t, err)
 	limitTo(d, address, cert, "")
 	d.Typed("backup create --to s3://locked", "Object Lock: +2 ") // the chunk, and the note that it is damaged
 	d.Typed("backup drill", "Drill passed")
@@ -75,7 +76,7 @@ func TestBucketWithObjectLock(t *testing.T) {
 	d.Typed("alert list", "cannot be erased")
 
 	for o := range s3.ListObjects(ctx, "locked", minio.ListObjectsOptions{Recursive: true, WithVersions: true}) { // the lock ends
-		d.Must(s3.PutObjectRetention(ctx, "locked", o.Key, minio.PutObjectRetentionOptions{GovernanceBypass: true, VersionID: o.VersionID}))
+		require.OK(t, s3.PutObjectRetention(ctx, "locked", o.Key, minio.PutObjectRetentionOptions{GovernanceBypass: true, VersionID: o.VersionID}))
 	}
 	d.Typed("backup create", "Last backup")
 	if p := backupPlace(d); p.LockedObjects != 0 || p.PendingDeletions != nil {

@@ -16,6 +16,7 @@ import (
 	"filippo.io/age"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/storage/store/postgres/pgtest"
 	"github.com/keepmq/keepmq/test/framework/fixture"
@@ -137,7 +138,7 @@ func TestBackupRefusals(t *testing.T) {
 
 	chunks := append(fixture.Glob(usb, "data/plain1/*"), fixture.Glob(usb, "copies/data/plain1/*")...)
 	for _, chunk := range chunks {
-		d.Must(os.Truncate(chunk, 100))
+		require.OK(t, os.Truncate(chunk, 100))
 	}
 	restore("is damaged")
 	d.Keepmq("is damaged", "restore", "--from", usb, "--org", "plain1", "--yes")
@@ -149,13 +150,13 @@ func TestBackupRefusals(t *testing.T) {
 		}
 	}
 	for _, chunk := range chunks {
-		d.Must(os.Remove(chunk))
+		require.OK(t, os.Remove(chunk))
 	}
 	restore("is missing", "--org", "plain1")
 	has(d, 20, "[1 2]")
 	d.Keepmq("Last backup", "backup", "create")
 	key, err := os.ReadFile(filepath.Join(d.Home, "key.txt"))
-	d.Must(err)
+	require.OK(t, err)
 	d.Keepmq("Drill passed", "backup", "drill", "--identity", d.File("notepad.txt", "\ufeff"+strings.ReplaceAll(string(key), "\n", " \r\n")))
 
 	newBackupFixture(t).Keepmq("another server keeps", "backup", "create", "--to", usb, "--take-over")
@@ -171,7 +172,7 @@ func TestBackupRefusals(t *testing.T) {
 	d.Keepmq("no place", "backup", "create")
 
 	c.Server.Stop() // as a killed restore leaves it
-	d.Must(os.WriteFile(filepath.Join(c.Dir, "restoring"), nil, 0o600))
+	require.OK(t, os.WriteFile(filepath.Join(c.Dir, "restoring"), nil, 0o600))
 	if _, err := server.Try(t, c.Dir); err == nil || !strings.Contains(err.Error(), "restore was interrupted") {
 		t.Errorf("half a restore starts: %v", err)
 	}
@@ -205,20 +206,20 @@ func TestDeletionReachesBackups(t *testing.T) {
 	d, away, near := newBackupFixture(t), t.TempDir(), t.TempDir()
 	d.Keepmq("Last backup", "backup", "create", "--to", away)
 	d.Keepmq("Last backup", "backup", "create", "--to", near)
-	d.Must(filepath.WalkDir(near, func(name string, _ fs.DirEntry, err error) error {
+	require.OK(t, filepath.WalkDir(near, func(name string, _ fs.DirEntry, err error) error {
 		if b, _ := os.ReadFile(name); bytes.Contains(b, []byte("sensor-1")) || bytes.Contains(b, []byte("AGE-SECRET")) {
 			t.Errorf("%s is readable", name)
 		}
 		return err
 	}))
-	d.Must(os.Rename(away, away+".unplugged"))
-	d.Must(os.Mkdir(away, 0o700)) // the mount point stays
+	require.OK(t, os.Rename(away, away+".unplugged"))
+	require.OK(t, os.Mkdir(away, 0o700)) // the mount point stays
 	d.API.Call(http.MethodDelete, "/orgs/plain1", nil, nil)
 	d.Await("the keys are deleted", func() bool { return fixture.Glob(near, "keys/plain1/*") == nil })
 	d.Keepmq("mount the disk.*\nPending deletions: +plain1", "backup", "list")
 	d.Keepmq("was deleted", "restore", "--from", away+".unplugged", "--org", "plain1", "--yes")
-	d.Must(os.Remove(away))
-	d.Must(os.Rename(away+".unplugged", away))
+	require.OK(t, os.Remove(away))
+	require.OK(t, os.Rename(away+".unplugged", away))
 	d.Keepmq("undamaged", "backup", "verify")
 	if left := append(fixture.Glob(away, "*/plain1/*"), fixture.Glob(away, "copies/*/plain1/*")...); left != nil || backupPlace(d).PendingDeletions != nil {
 		t.Errorf("still there: %v", left)

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
@@ -21,14 +22,14 @@ import (
 // newCertificate writes NAME.pem. Without an issuer the certificate is self-signed, and a CA.
 func newCertificate(d *fixture.Installation, name string, issuer *tls.Certificate) *tls.Certificate {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	d.Must(err)
+	require.OK(d.T, err)
 	c := &tls.Certificate{PrivateKey: key, Leaf: &x509.Certificate{
 		Subject: pkix.Name{CommonName: name}, IsCA: issuer == nil, BasicConstraintsValid: true,
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC),
 	}}
 	issuer = cmp.Or(issuer, c)
 	der, err := x509.CreateCertificate(rand.Reader, c.Leaf, issuer.Leaf, key.Public(), issuer.PrivateKey)
-	d.Must(err)
+	require.OK(d.T, err)
 	d.File(name+".pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})))
 	c.Certificate = [][]byte{der}
 	return c

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store/postgres/pgtest"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 	"github.com/keepmq/keepmq/test/framework/server"
@@ -23,8 +24,8 @@ func rollBack(t *testing.T, d *fixture.Installation, reason string, meanwhile fu
 	d.Start()
 	meanwhile()
 	d.Server.Kill()
-	d.Must(os.RemoveAll(d.Dir))
-	d.Must(os.Rename(snapshot, d.Dir))
+	require.OK(t, os.RemoveAll(d.Dir))
+	require.OK(t, os.Rename(snapshot, d.Dir))
 
 	usual := d.Args
 	_, err := server.Try(t, d.Dir, slices.Concat(usual, []string{"--accept-rollback", "20200101T000000Z"})...)

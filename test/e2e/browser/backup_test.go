@@ -10,6 +10,7 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
 
@@ -18,9 +19,7 @@ func TestBackupsPage(t *testing.T) {
 	s := server.Start(t, filepath.Join(t.TempDir(), "data"))
 	api := s.SignIn()
 	key, err := age.GenerateX25519Identity()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	api.Call(http.MethodPost, "/backups/key", map[string]string{"recipient": key.Recipient().String()}, nil)
 	for _, failure := range []string{"", "<b>a chunk is damaged"} {
 		place := map[string]string{"address": onAnotherDisk(t)}
@@ -65,9 +64,7 @@ func TestBackupSetup(t *testing.T) {
 func onAnotherDisk(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/dev/shm", "keepmq-backups")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	t.Cleanup(func() {
 		if err := os.RemoveAll(dir); err != nil {
 			t.Error(err)

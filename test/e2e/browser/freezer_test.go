@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/mailbox"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -28,9 +29,7 @@ func TestWarmFreezer(t *testing.T) {
 	}
 	api.Call(http.MethodPost, org+"/readings", map[string]any{"device": "sensor-1", "channel": "celsius", "times": times, "values": values}, nil)
 	ca, err := os.ReadFile(box.CA(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	params := map[string]any{"org": s.Org, "token": s.Device.Token, "smtp": box.Addr, "ca": string(ca), "password": "purple-tractor", "letters": letters}
 	compare(t, run(t, s, "freezer.mjs", params), map[string]string{
 		"filled in":      `["Temperature","sensor-1"]`,

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/routedb"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -53,9 +54,7 @@ func TestCustomerGetsHerOwnView(t *testing.T) {
 func TestRouteToPostgreSQL(t *testing.T) {
 	t.Parallel()
 	db, config := routedb.Start(t), filepath.Join(t.TempDir(), "keepmq.yaml")
-	if err := os.WriteFile(config, []byte(routedb.Allow), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, os.WriteFile(config, []byte(routedb.Allow), 0o600))
 	s := server.Start(t, filepath.Join(t.TempDir(), "data"), "--config", config)
 	a, devices := s.SignIn(), make([]map[string]any, 2)
 	for i, id := range []string{"cold-2", "cold-1"} {

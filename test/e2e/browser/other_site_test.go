@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -80,9 +81,7 @@ func launch(t *testing.T, cmd *exec.Cmd) <-chan struct{} {
 	cmd.Env = append(os.Environ(), "HOME="+t.TempDir())
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.WaitDelay = time.Second
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, cmd.Start())
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -114,9 +113,7 @@ func firefox(t *testing.T, s *server.Server, site *httptest.Server) *exec.Cmd {
 		t.Skip("firefox-esr is missing; scripts/unpack-debian firefox-esr fetches it")
 	}
 	nc, err := tls.Dial("tcp", fmt.Sprint("localhost:", s.MQTTPort), s.TLS())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	defer nc.Close()
 	fingerprint := strings.ReplaceAll(fmt.Sprintf("% X", sha256.Sum256(nc.ConnectionState().PeerCertificates[0].Raw)), " ", ":")
 
@@ -137,9 +134,7 @@ user_pref("network.captive-portal-service.enabled", false);
 user_pref("network.trr.mode", 5);
 `, site.Listener.Addr().(*net.TCPAddr).Port),
 	} {
-		if err := os.WriteFile(filepath.Join(profile, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, os.WriteFile(filepath.Join(profile, name), []byte(text), 0o600))
 	}
 	return exec.Command(program, "--headless", "--no-remote", "--profile", profile, site.URL+"/page")
 }

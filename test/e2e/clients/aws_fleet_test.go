@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // Both of AWS's SDKs use jobs, named shadows and basic ingest unchanged, and report what is not served.
@@ -46,7 +47,7 @@ func (m maker) followFleet(t *testing.T, script, protocol string) {
 		{install, `"succeeded"`}, {reboot, `"failed"`}, {"/channels", `"kwh"`}, {"/channels", `"motor.rpm"`},
 		{"/refusals", "$aws/certificates/create/json"},
 	} {
-		eventually(t, func() error {
+		require.EventuallyOK(t, timeout, x.path+" has "+x.want, func() error {
 			var got json.RawMessage
 			m.call(t, http.MethodGet, m.path(x.path), nil, &got)
 			if !strings.Contains(string(got), x.want) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // AWS's SDK works unchanged, with a certificate of the fleet's own CA and with one of ours.
@@ -15,7 +16,7 @@ func TestAWSShadow(t *testing.T) {
 	t.Parallel()
 	need(t, "openssl")
 	config := filepath.Join(t.TempDir(), "keepmq.yaml")
-	must(t, os.WriteFile(config, []byte("https:\n  mqtt: true\n"), 0o600))
+	require.OK(t, os.WriteFile(config, []byte("https:\n  mqtt: true\n"), 0o600))
 	s := start(t, "--config", config)
 	newFleet := func(t *testing.T) maker {
 		o := s.org(t, "plain")
@@ -73,7 +74,7 @@ func (m maker) followShadow(t *testing.T, params map[string]any) {
 	firmware.next("reconnected")
 	sees("after reconnecting", `[7,{"interval":60,"mode":"eco"}]`)
 	_, err := fmt.Fprintln(firmware.input, "go on")
-	must(t, err)
+	require.OK(t, err)
 	sees("got", `["accepted",7,{"delta":{"interval":60,"mode":"eco"},"desired":{"interval":60,"mode":"eco"},"reported":{"interval":30}}]`)
 	sees("deleted", `["accepted",8,null]`)
 }
@@ -86,5 +87,5 @@ func (m maker) enrolPump(t *testing.T) {
 	m.request(t, "device")
 	var issued struct{ Certificate string }
 	m.call(t, http.MethodPost, "/enrol", map[string]string{"token": enrolment.Token, "csr": m.sh(t, "cat device.csr")}, &issued)
-	must(t, os.WriteFile(filepath.Join(m.dir, "device.pem"), []byte(issued.Certificate), 0o600))
+	require.OK(t, os.WriteFile(filepath.Join(m.dir, "device.pem"), []byte(issued.Certificate), 0o600))
 }

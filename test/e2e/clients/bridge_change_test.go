@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	keepmq "github.com/keepmq/keepmq/client"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // A changed bridge keeps its queue (Mosquitto's issue 2567), and drops the subscriptions of removed routes.
@@ -20,7 +22,7 @@ func TestBridgeChange(t *testing.T) {
 	o.becomes(t, "plant", "connected")
 	var before, after keepmq.Bridge
 	o.call(t, http.MethodPatch, path, map[string]bool{"disabled": true}, &before)
-	eventually(t, func() error {
+	require.EventuallyOK(t, timeout, "the bridge has disconnected", func() error {
 		var connected struct{ Items []any }
 		o.call(t, http.MethodGet, o.path("/clients"), nil, &connected)
 		if len(connected.Items) > 0 {

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
@@ -106,9 +107,7 @@ func newBridgedPair(t *testing.T) *bridgedPair {
 func (p *bridgedPair) forward(t *testing.T, address string) string {
 	t.Helper()
 	through, err := p.proxy.Forward(address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	return through
 }
 
@@ -139,7 +138,7 @@ func (p *bridgedPair) reconnect() {
 func (p *bridgedPair) settle() {
 	for _, from := range []int{dialling, dialled, dialling, dialled} {
 		name, marker := [...]string{dialling: "out/marker", dialled: "in/marker"}[from], rand.Text()
-		eventually(p.ends[from].t, func() error {
+		require.EventuallyOK(p.ends[from].t, timeout, "the marker arrives", func() error {
 			if slices.Contains(p.ends[1-from].received(name), marker) {
 				return nil
 			}
@@ -165,9 +164,7 @@ func (o *other) address() string { return fmt.Sprint("127.0.0.1:", o.port) }
 
 func (o *other) clientTLS() *tls.Config {
 	authority, err := os.ReadFile(o.path("cert.pem"))
-	if err != nil {
-		o.t.Fatal(err)
-	}
+	require.OK(o.t, err)
 	config := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "localhost", MinVersion: tls.VersionTLS12}
 	config.RootCAs.AppendCertsFromPEM(authority)
 	return config

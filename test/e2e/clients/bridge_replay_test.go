@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 )
@@ -22,7 +23,7 @@ func retain(topic, payload string, qos byte) client.Message {
 // awaitReadings waits until a channel of a device has just these readings.
 func (o *org) awaitReadings(t *testing.T, device, channel string, want ...float64) {
 	t.Helper()
-	eventually(t, func() error {
+	require.EventuallyOK(t, timeout, "the readings are stored", func() error {
 		var page keepmq.ListReading
 		if err := o.api.Do(http.MethodGet, o.path("/readings?device="+device+"&channel="+channel), nil, &page); err != nil {
 			return err
@@ -40,7 +41,7 @@ func (o *org) awaitReadings(t *testing.T, device, channel string, want ...float6
 
 func (e *bridgeEnd) awaitRetained(want map[string]string) {
 	e.t.Helper()
-	eventually(e.t, func() error {
+	require.EventuallyOK(e.t, timeout, "the messages are retained", func() error {
 		got := e.retained()
 		for name, payload := range want {
 			if got[name] != payload {
@@ -81,7 +82,7 @@ func TestReplayIsNoReading(t *testing.T) {
 				o.awaitReadings(t, "changing", "value", changes...)
 				p.settle()
 				if outage == 0 {
-					eventually(t, func() error {
+					require.EventuallyOK(t, timeout, "the device is offline", func() error {
 						o.call(t, http.MethodGet, o.devicePath("sensor:dead")+"/connection", nil, &seen)
 						if seen.Connected || seen.Disconnected.IsZero() {
 							return fmt.Errorf("the end of its connection is not stored: %+v", seen)
@@ -156,7 +157,7 @@ func TestBridgeCannotResend(t *testing.T) {
 	here.publish(retain("out/a", "1", 0), retain("out/b", "2", 0))
 	keepmq("limit", "set", "client.subscriptions=1", "--org", o.id)
 	keepmq("bridge", "enable", "site", "--org", o.id)
-	eventually(t, func() error {
+	require.EventuallyOK(t, timeout, "an alert is raised", func() error {
 		if alerts := keepmq("alert", "list", "--json", "--org", o.id); !strings.Contains(alerts, "could not be sent again") {
 			return fmt.Errorf("the alerts are %s", alerts)
 		}
@@ -184,7 +185,7 @@ func TestBridgeWithoutTheBridgeBit(t *testing.T) {
 			here.awaitRetained(map[string]string{"door/front": "shut", "door/back": "", "door/bell": ""})
 
 			o.bridge(t, far, "loop", settings, topics("both", "lamp/#", 1, "", ""))
-			eventually(t, func() error {
+			require.EventuallyOK(t, timeout, "the loop is reported", func() error {
 				if got := o.state(t, "loop").State; !strings.Contains(got.Error, "would come back") {
 					return fmt.Errorf("the bridge is %+v", got)
 				}
@@ -197,13 +198,9 @@ func TestBridgeWithoutTheBridgeBit(t *testing.T) {
 // strictListener stands before a Mosquitto, and ends a connection with the bridge bit after an answer.
 func strictListener(t *testing.T, far *other, answer string) string {
 	pair, err := tls.LoadX509KeyPair(far.path("cert.pem"), far.path("key.pem"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	listener, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	config := far.clientTLS()
 	var parts sync.WaitGroup
 	serve := func(c net.Conn) {

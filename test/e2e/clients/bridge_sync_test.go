@@ -13,6 +13,7 @@ import (
 	"time"
 
 	api "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 )
@@ -25,37 +26,32 @@ func oldBroker(t *testing.T, settings string) (*other, *client.Client) {
 	b.add("persistence false\n" + settings)
 	b.start()
 	authority, err := os.ReadFile(b.path("cert.pem"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	trust := &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS12}
 	trust.RootCAs.AppendCertsFromPEM(authority)
 	c, err := client.Dial(t.Context(), client.Config{
 		Address: fmt.Sprint("127.0.0.1:", b.port), TLS: trust, ClientID: "bob", Username: "bob", Password: secret.New("secret-bob"),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	t.Cleanup(c.Abort)
 	return b, c
 }
 
 func retainAt(t *testing.T, c *client.Client, topic, payload string, qos byte) {
 	t.Helper()
-	if err := c.Publish(t.Context(), client.Message{Topic: topic, Payload: []byte(payload), QoS: qos, Retain: true}); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, c.Publish(t.Context(), client.Message{Topic: topic, Payload: []byte(payload), QoS: qos, Retain: true}))
 }
 
 // compared waits for the comparison of the bridge "old".
 func (o *org) compared(t *testing.T) api.RetainedComparison {
 	t.Helper()
 	var b api.Bridge
-	for deadline := time.Now().Add(3 * time.Minute); b.State.Retained.Finished.IsZero(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("there is no comparison: %+v", b.State)
-		}
+	finished := require.Poll(3*time.Minute, func() bool {
 		o.call(t, http.MethodGet, o.path("/bridges/old"), nil, &b)
+		return !b.State.Retained.Finished.IsZero()
+	})
+	if !finished {
+		t.Fatalf("there is no comparison: %+v", b.State)
 	}
 	return b.State.Retained
 }
@@ -130,9 +126,7 @@ func syncWithOneSession(t *testing.T, o *org) {
 	here := o.sub(t, o.user(t, "alice"), "-q", "1", "-t", "#")
 	o.bridge(t, b, "old", nil, topics("in", "#", 1, "", ""))
 	contains(t, o.compared(t).Error, "use_username_as_clientid")
-	if err := c.Publish(t.Context(), client.Message{Topic: "a", Payload: []byte("1"), QoS: 1}); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, c.Publish(t.Context(), client.Message{Topic: "a", Payload: []byte("1"), QoS: 1}))
 	same(t, "sent while the bridge reconnects", here.line("= "), "a|1|0|1")
 }
 
@@ -152,8 +146,6 @@ func syncCutList(t *testing.T, o *org) {
 	}
 	contains(t, got.Error, "max_queued_messages 1000000")
 	b.add("max_queued_messages 1000000\n")
-	if err := b.cmd.Process.Signal(syscall.SIGHUP); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, b.cmd.Process.Signal(syscall.SIGHUP))
 	contains(t, o.command(t)("bridge", "sync", "old", "--org", o.id), "The same here:   200")
 }

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // A copy of a certificate from an organisation's own CA raises an alert, and can be revoked.
@@ -30,9 +32,10 @@ func TestCloneOfOwnCertificate(t *testing.T) {
 	var alerts struct {
 		Items []struct{ Rule, Subject string }
 	}
-	for deadline := time.Now().Add(time.Minute); len(alerts.Items) == 0 && time.Now().Before(deadline); time.Sleep(250 * time.Millisecond) {
+	require.Eventually(t, time.Minute, "there is an alert", func() bool {
 		o.call(t, http.MethodGet, o.path("/alerts"), nil, &alerts)
-	}
+		return len(alerts.Items) > 0
+	})
 	same(t, "alerts", fmt.Sprint(alerts.Items), "[{certificate.shared user:meter}]")
 
 	file := filepath.Join(files.dir, "meter.crt")

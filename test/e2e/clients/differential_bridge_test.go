@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 )
 
@@ -158,7 +159,7 @@ func (g *bridgeGame) compare(when string) {
 	g.theirs.settle()
 	g.ours.settle()
 	want := [2]map[string]string{g.theirs.ends[0].retained(), g.theirs.ends[1].retained()}
-	eventually(g.t, func() error {
+	require.EventuallyOK(g.t, timeout, "both pairs retain the same messages", func() error {
 		var faults []string
 		for side, end := range g.ours.ends {
 			got := end.retained()

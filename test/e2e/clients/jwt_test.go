@@ -11,6 +11,7 @@ import (
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt/jwttest"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -30,9 +31,7 @@ func newJWTFleet(t *testing.T) jwtFleet {
 	f := jwtFleet{idp: jwttest.New(t), dir: filepath.Join(files, "data"), config: filepath.Join(files, "keepmq.yaml")}
 	ca := filepath.Join(files, "idp.pem")
 	for name, text := range map[string]string{f.config: "sign_in: {provider_allow: [127.0.0.0/8]}\n", ca: f.idp.CA()} {
-		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, os.WriteFile(name, []byte(text), 0o600))
 	}
 	started := server.Start(t, f.dir, "--config", f.config)
 	s := &site{Server: started, api: started.SignIn()}
@@ -88,7 +87,9 @@ func TestJWTAsPassword(t *testing.T) {
 	contains(t, f.keepmq("explain", "refusals"), "idp:m2", "has expired")
 
 	// It has become a device, and is disabled with it.
-	eventually(t, func() error { return f.api.Do(http.MethodGet, f.path("/devices/meter/m1"), nil, nil) })
+	require.EventuallyOK(t, timeout, "the device is registered", func() error {
+		return f.api.Do(http.MethodGet, f.path("/devices/meter/m1"), nil, nil)
+	})
 	ended := f.stay(t, "wss", m1)
 	f.keepmq("device", "disable", "meter", "m1")
 	endsWithin(t, ended, gone, "its device was disabled")
@@ -102,7 +103,7 @@ func TestJWTAsPassword(t *testing.T) {
 	contains(t, f.keepmq("queue", "list", "--json"), "idp:m3", "idp:m4")
 	f.keepmq("issuer", "delete", "idp", "--yes")
 	endsWithin(t, ended, gone, "its issuer was deleted")
-	eventually(t, func() error {
+	require.EventuallyOK(t, timeout, "the issuer's sessions are gone", func() error {
 		if list := f.keepmq("queue", "list", "--json"); strings.Contains(list, "idp:") {
 			return fmt.Errorf("sessions are left:\n%s", list)
 		}
@@ -130,7 +131,7 @@ func TestJWKSRotationAndOutage(t *testing.T) {
 		contains(t, fmt.Sprint(f.api.Do(http.MethodPost, f.path("/issuers/idp/refresh"), nil, nil)), "no key for signatures")
 	}
 	contains(t, f.keepmq("issuer", "show", "idp"), "k2", "keys stale")
-	eventually(t, func() error {
+	require.EventuallyOK(t, timeout, "an alert is raised", func() error {
 		if list := f.keepmq("alert", "list", "--json"); !strings.Contains(list, "issuer.keys") {
 			return fmt.Errorf("the alerts are:\n%s", list)
 		}

@@ -12,6 +12,7 @@ import (
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/loginservice/logintest"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -38,9 +39,7 @@ func newLoginFleet(t *testing.T) *loginFleet {
 
 func (f *loginFleet) file(text string) string {
 	name := filepath.Join(f.t.TempDir(), "file.yaml")
-	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-		f.t.Fatal(err)
-	}
+	require.OK(f.t, os.WriteFile(name, []byte(text), 0o600))
 	return name
 }
 
@@ -52,7 +51,7 @@ func (f *loginFleet) keepmq(args ...string) string {
 // shows waits until the output of a command matches a pattern.
 func (f *loginFleet) shows(command, pattern string) {
 	f.t.Helper()
-	eventually(f.t, func() error {
+	require.EventuallyOK(f.t, timeout, "the output matches", func() error {
 		if out := f.keepmq(strings.Fields(command)...); !regexp.MustCompile(pattern).MatchString(out) {
 			return fmt.Errorf("keepmq %s lacks %s:\n%s", command, pattern, out)
 		}

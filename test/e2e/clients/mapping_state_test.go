@@ -8,20 +8,22 @@ import (
 	"mime/multipart"
 	"net/http"
 	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // watson calls the Watson API as the owner, and returns the answer's status and body.
 func (p *plant) watson(method, path, contentType, body string) (int, string) {
 	p.t.Helper()
 	request, err := http.NewRequestWithContext(p.t.Context(), method, p.owner.Server+"/api/v0002"+path, strings.NewReader(body))
-	must(p.t, err)
+	require.OK(p.t, err)
 	request.SetBasicAuth(p.owner.Key, p.owner.Token)
 	request.Header.Set("Content-Type", contentType)
 	response, err := p.owner.HTTP.Do(request)
-	must(p.t, err)
+	require.OK(p.t, err)
 	defer response.Body.Close()
 	answer, err := io.ReadAll(response.Body)
-	must(p.t, err)
+	require.OK(p.t, err)
 	return response.StatusCode, string(answer)
 }
 
@@ -40,12 +42,12 @@ func (p *plant) changes(method, path, contentType, body string) string {
 func (p *plant) newSchema(schema string) string {
 	var form bytes.Buffer
 	w := multipart.NewWriter(&form)
-	must(p.t, w.WriteField("name", "schema"))
+	require.OK(p.t, w.WriteField("name", "schema"))
 	file, err := w.CreateFormFile("schemaFile", "schema.json")
-	must(p.t, err)
+	require.OK(p.t, err)
 	_, err = io.WriteString(file, schema)
-	must(p.t, err)
-	must(p.t, w.Close())
+	require.OK(p.t, err)
+	require.OK(p.t, w.Close())
 	return p.changes(http.MethodPost, "/draft/schemas", w.FormDataContentType(), form.String())
 }
 
@@ -69,7 +71,7 @@ func mappedState(p *plant) {
 
 	p.publishes(p.user(p.t, "fleet"), "site/a/m1/data", `{"kwh":21}`)
 	for path, want := range map[string]string{"/state/" + logical: `"kwh":42`, "/events/data": `"format":"json"`} {
-		eventually(p.t, func() error {
+		require.EventuallyOK(p.t, timeout, "the answer matches", func() error {
 			status, answer := p.watson(http.MethodGet, "/device/types/meter/devices/m1"+path, jsonType, "")
 			if !strings.Contains(answer, want) {
 				return fmt.Errorf("%s answers %d %s", path, status, answer)

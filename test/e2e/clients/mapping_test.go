@@ -15,6 +15,7 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
 
@@ -78,7 +79,7 @@ func (p *plant) publishes(a account, pairs ...string) *client5 {
 // hasChannels waits until the history has just these channels, each as SOURCE/CHANNEL.
 func (p *plant) hasChannels(as keepmq.Client, want ...string) {
 	p.t.Helper()
-	eventually(p.t, func() error {
+	require.EventuallyOK(p.t, timeout, "the channels are recorded", func() error {
 		l, err := as.ListChannels(p.t.Context(), p.id, keepmq.ListChannelsQuery{})
 		var got []string
 		for _, c := range l.Items {
@@ -94,7 +95,7 @@ func (p *plant) hasChannels(as keepmq.Client, want ...string) {
 // isOnline waits until just these of a type's devices are online.
 func (p *plant) isOnline(typ string, want ...string) {
 	p.t.Helper()
-	eventually(p.t, func() error {
+	require.EventuallyOK(p.t, timeout, "the devices are online", func() error {
 		l, err := p.owner.ListDevices(p.t.Context(), p.id, keepmq.ListDevicesQuery{Type: typ})
 		var got []string
 		for _, d := range l.Items {
@@ -113,7 +114,7 @@ func (p *plant) isOnline(typ string, want ...string) {
 // alerts waits for an alert that matches want.
 func (p *plant) alerts(want string) {
 	p.t.Helper()
-	eventually(p.t, func() error {
+	require.EventuallyOK(p.t, timeout, "the alert is raised", func() error {
 		l, err := p.owner.ListAlerts(p.t.Context(), p.id, keepmq.ListAlertsQuery{})
 		for _, a := range l.Items {
 			if regexp.MustCompile(want).MatchString(a.Rule + " " + a.Summary) {
@@ -175,23 +176,16 @@ func mappedPresence(p *plant) {
 	p.isOnline("meter", "early", "m1", "m2", "m3")
 
 	gateway.send("site/a/m2/status", 1, "Offline")
-	must(p.t, p.publishes(shared, "site/a/m1/data", "2").Disconnect(&paho.Disconnect{})) // somebody tries its topic
-	must(p.t, early.Disconnect(&paho.Disconnect{}))
+	require.OK(p.t, p.publishes(shared, "site/a/m1/data", "2").Disconnect(&paho.Disconnect{})) // somebody tries its topic
+	require.OK(p.t, early.Disconnect(&paho.Disconnect{}))
 	p.isOnline("meter", "m1", "m3")
 	p.says(`meter +m1 .* online .*\nmeter +m2 .* offline `, "device", "list")
 	p.says("(?s)says that it is offline.*through the user fleet", "device", "connection", "meter", "m2")
 
 	gateway.send("site/a/m2/data", 1, "2") // firmware that has a will, and never says online
 	p.isOnline("meter", "m1", "m2", "m3")
-	must(p.t, gateway.Disconnect(&paho.Disconnect{}))
+	require.OK(p.t, gateway.Disconnect(&paho.Disconnect{}))
 	p.isOnline("meter")
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func mappedBadInput(p *plant) {
@@ -309,11 +303,11 @@ func mappedGroups(p *plant) {
 	p.saysTo(limited, "limited", "type", "suggest")
 
 	_, err := p.owner.CreateAlarmRule(p.t.Context(), p.id, keepmq.AlarmRule{Name: "hot", Channel: "celsius", Above: 80, Type: "meter"})
-	must(p.t, err)
+	require.OK(p.t, err)
 	for _, topic := range []string{"free", "site/a/theirs/data", "site/a/mine/data"} {
 		c.send(topic, 1, `{"celsius":91}`)
 	}
-	eventually(p.t, func() error {
+	require.EventuallyOK(p.t, timeout, "there are two alarms", func() error {
 		all, err := p.owner.ListAlarms(p.t.Context(), p.id, keepmq.ListAlarmsQuery{})
 		if len(all.Items) != 2 {
 			return errors.Join(err, fmt.Errorf("the alarms are %+v", all.Items))

@@ -11,6 +11,7 @@ import (
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // A publisher is a connection that stays open.
@@ -44,7 +45,7 @@ func (o *org) addPreset(t *testing.T, m client.Mapping) {
 func (o *org) awaitChannels(t *testing.T, device string, want ...string) {
 	t.Helper()
 	slices.Sort(want)
-	eventually(t, func() error {
+	require.EventuallyOK(t, timeout, "the channels are recorded", func() error {
 		var page struct{ Items []client.Channel }
 		if err := o.api.Do(http.MethodGet, o.path("/channels?device="+url.QueryEscape(device)), nil, &page); err != nil {
 			return err
@@ -71,7 +72,7 @@ func (o *org) devicePath(device string) string {
 
 func (o *org) awaitPresence(t *testing.T, device string, online bool) {
 	t.Helper()
-	eventually(t, func() error {
+	require.EventuallyOK(t, timeout, "the device's presence is known", func() error {
 		var c client.Connection
 		err := o.api.Do(http.MethodGet, o.devicePath(device)+"/connection", nil, &c)
 		if err == nil && c.Connected != online {

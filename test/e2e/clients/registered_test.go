@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // Things keep their names, and certificates whose CA the server never sees.
@@ -13,7 +15,7 @@ func TestRegisteredCertificates(t *testing.T) {
 	need(t, "openssl")
 	files := maker{dir: t.TempDir()}
 	file := func(name string) string { return filepath.Join(files.dir, name) }
-	must(t, os.WriteFile(file("keepmq.yaml"), []byte("https:\n  mqtt: true\n"), 0o600))
+	require.OK(t, os.WriteFile(file("keepmq.yaml"), []byte("https:\n  mqtt: true\n"), 0o600))
 	s := start(t, "--config", file("keepmq.yaml"))
 	o, command := s.org(t, "plain"), s.command(t)
 	keepmq := func(args ...string) string { return command(append(args, "--org", o.id)...) }

@@ -18,6 +18,7 @@ import (
 	"github.com/theupdateframework/go-tuf/v2/metadata/updater"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/ota/artifact/tuf"
 )
 
@@ -32,7 +33,7 @@ func (o *org) rollOut(t *testing.T, version, fallback string, image []byte) stri
 
 func (o *org) awaitRollout(t *testing.T, path, state, reason string) {
 	t.Helper()
-	eventually(t, func() error {
+	require.EventuallyOK(t, timeout, "the rollout is "+state, func() error {
 		var r keepmq.Rollout
 		o.call(t, http.MethodGet, path, nil, &r)
 		if r.State != state || !strings.Contains(r.Reason, reason) {
@@ -40,13 +41,6 @@ func (o *org) awaitRollout(t *testing.T, path, state, reason string) {
 		}
 		return nil
 	})
-}
-
-func succeeds(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func TestRolloutToWatsonSDK(t *testing.T) {
@@ -59,11 +53,11 @@ func TestRolloutToWatsonSDK(t *testing.T) {
 	d := node(t, s, map[string]any{"test": "rollout", "device": account}, "-r", "./point.cjs", "manage.mjs")
 	same(t, "download", compact(t, d.next("download")), `["2","new",true,403]`)
 	var link string
-	succeeds(t, json.Unmarshal(d.next("link"), &link))
+	require.OK(t, json.Unmarshal(d.next("link"), &link))
 	o.awaitRollout(t, path, "done", "")
 
 	res, err := (&http.Client{Transport: &http.Transport{TLSClientConfig: s.TLS(), DisableKeepAlives: true}}).Get(link)
-	succeeds(t, err)
+	require.OK(t, err)
 	defer res.Body.Close()
 	same(t, "a used link", res.StatusCode, "403")
 	for _, stored := range []string{"/requests", "/devices/sensor/one/management"} {
@@ -103,16 +97,16 @@ func TestRolloutToSWUpdate(t *testing.T) {
 	account := o.sensors(t, "one")[0]
 	build := exec.Command("bash", "-c", makeSWU, "bash", s.CAFile)
 	build.Dir, build.Stderr = dir, t.Output()
-	succeeds(t, build.Run())
+	require.OK(t, build.Run())
 	image, err := os.ReadFile(filepath.Join(dir, "update.swu"))
-	succeeds(t, err)
+	require.OK(t, err)
 	hardware := "board:1"
 	boot := func(more string) (stop func()) {
 		c := withOwnTmp(dir, "stdbuf", "-oL", "swupdate", "-l", "2", "-f", "swupdate.cfg", "-k", "cert.pem", "-H", hardware, "-B", "none", "-p", "touch reboot",
 			"-u", fmt.Sprintf("-u https://localhost:%d/hawkbit -t %s -i sensor:one -k %s%s", s.HTTPSPort, o.id, account.Password, more))
 		c.Dir, c.Stdout, c.Stderr, c.SysProcAttr = dir, t.Output(), t.Output(), &syscall.SysProcAttr{Setpgid: true}
 		c.Env = []string{"PATH=" + os.Getenv("PATH")}
-		succeeds(t, c.Start())
+		require.OK(t, c.Start())
 		stop = sync.OnceFunc(func() {
 			_ = syscall.Kill(-c.Process.Pid, syscall.SIGKILL)
 			_ = c.Wait()
@@ -123,8 +117,11 @@ func TestRolloutToSWUpdate(t *testing.T) {
 
 	path := o.rollOut(t, "2", "", image)
 	stop := boot(" -c 2") // it confirms the action that it finds, before it has installed anything
-	eventually(t, func() error { _, err := os.Stat(filepath.Join(dir, "reboot")); return err })
-	succeeds(t, exec.Command("cmp", dir+"/expected", dir+"/installed").Run())
+	require.EventuallyOK(t, timeout, "the update asks for a reboot", func() error {
+		_, err := os.Stat(filepath.Join(dir, "reboot"))
+		return err
+	})
+	require.OK(t, exec.Command("cmp", dir+"/expected", dir+"/installed").Run())
 	stop()
 	var devices struct{ Items []keepmq.RolloutDevice }
 	o.call(t, http.MethodGet, path+"/devices", nil, &devices)
@@ -142,7 +139,7 @@ func TestRolloutToSWUpdate(t *testing.T) {
 	hardware = "board:9"
 	path = o.rollOut(t, "4", "", image)
 	boot("")
-	eventually(t, func() error {
+	require.EventuallyOK(t, timeout, "the device refuses the update", func() error {
 		o.call(t, http.MethodGet, path+"/devices", nil, &devices)
 		if reason := devices.Items[0].Reason; !strings.Contains(reason, "not compatible with hardware") {
 			return fmt.Errorf("the reason is %q", reason)
@@ -174,7 +171,7 @@ func TestTUFClient(t *testing.T) {
 		_, key, _ := ed25519.GenerateKey(nil)
 		keys = append([]ed25519.PrivateKey{key}, keys...)
 		root, err := tuf.NewRoot(int64(len(keys)), time.Now().AddDate(1, 0, 0), online.Public, keys...)
-		succeeds(t, err)
+		require.OK(t, err)
 		o.call(t, http.MethodPost, o.path("/artifact-roots"), keepmq.ArtifactRoot{Root: root}, nil)
 		return root
 	}
@@ -182,20 +179,20 @@ func TestTUFClient(t *testing.T) {
 	o.call(t, http.MethodPost, o.path("/artifact-tokens"), struct{}{}, &token)
 	base := fmt.Sprintf("https://localhost:%d/ota/%s", s.HTTPSPort, o.id)
 	c, err := config.New(base+"/tuf", []byte(rotate()))
-	succeeds(t, err)
+	require.OK(t, err)
 	c.LocalMetadataDir, c.LocalTargetsDir, c.RemoteTargetsURL = dir, dir, base+"/files"
 	transport := &http.Transport{TLSClientConfig: s.TLS(), DisableKeepAlives: true}
-	succeeds(t, c.SetDefaultFetcherHTTPClient(&http.Client{Transport: withToken{transport, token.Token}}))
+	require.OK(t, c.SetDefaultFetcherHTTPClient(&http.Client{Transport: withToken{transport, token.Token}}))
 	fetch := func(target string) string {
 		u, err := updater.New(c)
-		succeeds(t, err)
-		succeeds(t, u.Refresh())
+		require.OK(t, err)
+		require.OK(t, u.Refresh())
 		info, err := u.GetTargetInfo(target)
 		if err != nil {
 			return "unsigned"
 		}
 		_, content, err := u.DownloadTarget(info, "", "")
-		succeeds(t, err)
+		require.OK(t, err)
 		return string(content)
 	}
 	o.api.Push(o.id, "firmware", "1.0+a", []byte("one"))

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -20,18 +21,12 @@ import (
 func (s *site) command(t *testing.T) func(args ...string) string {
 	t.Helper()
 	authority, err := os.ReadFile(s.CAFile)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	login, err := json.Marshal(map[string]any{"version": 1, "server": fmt.Sprintf("https://localhost:%d", s.HTTPSPort),
 		"broker": s.mqttAddress(), "ca": string(authority), "token": s.api.Token()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "login.json"), login, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, os.WriteFile(filepath.Join(dir, "login.json"), login, 0o600))
 	return func(args ...string) string {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), server.Program(t), args...)
@@ -199,7 +194,7 @@ func TestFleetMovesUnchanged(t *testing.T) {
 		"local_username backend\ntopic orders/# out 1\n", cloud.port, cloud.path("cert.pem"))
 	old.file("conf", strings.ReplaceAll(conf, " D/", " "+old.dir+"/"))
 	broker := spawn(t, exec.Command(testtool.Find("mosquitto"), "-c", old.path("conf")))
-	eventually(t, func() error {
+	require.EventuallyOK(t, timeout, "Mosquitto accepts clients", func() error {
 		return f.mosquitto("mosquitto_pub", "password", "-h localhost -u backend -P secret-backend -t up -n").Run()
 	})
 	shed.stop()
@@ -238,7 +233,7 @@ func TestFleetMovesUnchanged(t *testing.T) {
 	second.Stop()
 	third := server.Start(t, dir)
 	keepmq = (&site{Server: third, api: s.api.On(third)}).command(t)
-	eventually(t, func() error {
+	require.EventuallyOK(t, timeout, "the readings are recorded", func() error {
 		list := keepmq("history", "list", "--org", "Plant")
 		if strings.Count(list, "kwh") < 3 {
 			return fmt.Errorf("the history has:\n%s", list)
@@ -264,9 +259,7 @@ func TestPlainDevice(t *testing.T) {
 	contains(t, heard.line("= "), "site/status/m1/data")
 
 	var enrolment struct{ Token string }
-	if err := json.Unmarshal([]byte(keepmq("device", "enrol", "meter", "m1", "--org", o.id, "--json")), &enrolment); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, json.Unmarshal([]byte(keepmq("device", "enrol", "meter", "m1", "--org", o.id, "--json")), &enrolment))
 	for _, name := range []string{"one", "two"} {
 		m.request(t, name)
 	}
@@ -295,9 +288,7 @@ func TestPlainDevice(t *testing.T) {
 
 	// A second device enrols with EST, and is then copied.
 	keepmq("device", "create", "meter", "m2", "--org", o.id)
-	if err := json.Unmarshal([]byte(keepmq("device", "enrol", "meter", "m2", "--org", o.id, "--json")), &enrolment); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, json.Unmarshal([]byte(keepmq("device", "enrol", "meter", "m2", "--org", o.id, "--json")), &enrolment))
 	m.request(t, "first")
 	m.sh(t, fmt.Sprintf("openssl req -in first.csr -outform DER | openssl base64 | curl -sf --cacert %s -u m2:%s --data-binary @- "+
 		"-H 'Content-Type: application/pkcs10' https://localhost:%d/.well-known/est/simpleenroll | "+

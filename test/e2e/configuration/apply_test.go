@@ -13,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store/postgres/pgtest"
 )
 
@@ -237,7 +238,7 @@ func TestChangeSinceTheComparison(t *testing.T) {
 	pipeline.run("apply -f fleet.yaml --plan plan.json", failure, refusal)
 
 	var plan client.ConfigurationPlan
-	x.Must(json.Unmarshal([]byte(reviewed), &plan))
+	require.OK(t, json.Unmarshal([]byte(reviewed), &plan))
 	order := client.ConfigurationOrder{Files: map[string]string{"f": text}, Changes: plan.Changes[0].ID + " " + plan.Changes[1].ID}
 	if err := x.API.Do(http.MethodPost, "/orgs/plain1/configuration/apply", order, nil); !strings.Contains(fmt.Sprint(err), "since the comparison") {
 		t.Errorf("the API answers %v", err)
@@ -273,7 +274,7 @@ func TestEditorSchema(t *testing.T) {
 	t.Parallel()
 	x := newTeam(t)
 	schema, err := jsonschema.NewCompiler().Compile(x.File("schema.json", x.run("org schema", success, "client.queue")))
-	x.Must(err)
+	require.OK(t, err)
 	for text, valid := range map[string]bool{
 		x.sample("full.yaml"):                                    true,
 		x.sample("bare.yaml"):                                    true,
@@ -283,7 +284,7 @@ func TestEditorSchema(t *testing.T) {
 		"routes: [{name: a, from: a, to: b, password: literal}]": false,
 	} {
 		var value any
-		x.Must(yaml.Unmarshal([]byte(text), &value))
+		require.OK(t, yaml.Unmarshal([]byte(text), &value))
 		if err := schema.Validate(value); (err == nil) != valid {
 			t.Errorf("%.60s: %v", text, err)
 		}

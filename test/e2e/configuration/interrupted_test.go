@@ -7,6 +7,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // manyTypes takes several requests to apply.
@@ -29,14 +31,14 @@ func TestInterruptedApplyIsFinishedByTheNext(t *testing.T) {
 		var out bytes.Buffer
 		apply := x.Command("apply", "-f", "fleet.yaml")
 		apply.Stdout, apply.Stderr = &out, &out
-		x.Must(apply.Start())
+		require.OK(t, apply.Start())
 		x.Await("it has begun", func() bool {
 			return x.API.Do(http.MethodGet, fmt.Sprintf("/orgs/plain1/types/t%03d", min(before, 219)), nil, nil) == nil
 		})
 		if kill {
 			x.Server.Kill()
 		} else {
-			x.Must(apply.Process.Signal(os.Interrupt))
+			require.OK(t, apply.Process.Signal(os.Interrupt))
 		}
 		err := apply.Wait() // on a busy machine, it may have ended first
 		t.Logf("%v: %s", err, out.String()[max(0, out.Len()-300):])
@@ -73,7 +75,7 @@ func TestRevocationStopsAnApply(t *testing.T) {
 	var out bytes.Buffer
 	apply := x.Command("apply", "-f", "fleet.yaml", "--key", key)
 	apply.Stdout, apply.Stderr = &out, &out
-	x.Must(apply.Start())
+	require.OK(t, apply.Start())
 	x.Await("it has begun", func() bool { return countTypes() > 0 })
 	x.API.Call(http.MethodDelete, "/orgs/plain1/apps/"+key, nil, nil)
 	atRevocation := countTypes()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/diff"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -52,15 +53,13 @@ func newTeamIn(t *testing.T, dir, settings string) *team {
 
 func tempFile(t *testing.T, text string) string {
 	name := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, os.WriteFile(name, []byte(text), 0o600))
 	return name
 }
 
 func (x *team) sample(name string) string {
 	text, err := os.ReadFile(filepath.Join("testdata", name))
-	x.Must(err)
+	require.OK(x.T, err)
 	return strings.ReplaceAll(string(text), "PEER", x.peer)
 }
 

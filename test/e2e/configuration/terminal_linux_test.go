@@ -9,26 +9,28 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // atTerminal runs a command at a pseudo-terminal, types an answer, and checks what is on the screen.
 func (x *team) atTerminal(line, answer, want string) {
 	x.T.Helper()
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
-	x.Must(err)
+	require.OK(x.T, err)
 	defer keyboard.Close()
-	x.Must(unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
+	require.OK(x.T, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
 	number, err := unix.IoctlGetInt(int(keyboard.Fd()), unix.TIOCGPTN)
-	x.Must(err)
+	require.OK(x.T, err)
 	screen, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
-	x.Must(err)
+	require.OK(x.T, err)
 
 	command := x.Command(strings.Fields(line)...)
 	command.Stdin, command.Stdout, command.Stderr = screen, screen, screen
 	_, err = keyboard.WriteString(answer + "\n")
-	x.Must(err)
-	x.Must(command.Start())
-	x.Must(screen.Close())
+	require.OK(x.T, err)
+	require.OK(x.T, command.Start())
+	require.OK(x.T, screen.Close())
 	shown, _ := io.ReadAll(keyboard) // it ends with an error when the command does
 	err = command.Wait()
 	if (err == nil) != (answer == "yes") || !regexp.MustCompile(want).Match(shown) {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
@@ -92,7 +93,7 @@ dashboards: [{name: Use, panels: [{kind: consumption, sources: [{channel: kwh}]}
 	d.Typed("apply -f org.yaml --yes", "monthly")
 	d.Typed("diff -f org.yaml", "No differences")
 	dump, err := d.Command("org", "dump").Output()
-	d.Must(err)
+	require.OK(t, err)
 	d.File("dump.yaml", string(dump))
 	d.Typed("automation delete fan --yes", "fan")
 	d.Typed("automation set lights --at 17:00", "17:00")
@@ -108,11 +109,11 @@ func TestContainmentStopsAutomations(t *testing.T) {
 	t.Parallel()
 	d := fixture.NewFleet(t)
 	out, err := d.Command("app", "create", "thief", "--json").Output()
-	d.Must(err)
+	require.OK(t, err)
 	var app keepmq.AppWithToken
-	d.Must(json.Unmarshal(out, &app))
+	require.OK(t, json.Unmarshal(out, &app))
 	_, err = d.ClientOf(app).CreateAutomation(t.Context(), d.Org, keepmq.NewAutomation{Name: "door", At: "03:00", Zone: "UTC", Command: "open", Type: "sensor"})
-	d.Must(err)
+	require.OK(t, err)
 	d.Typed("incident open Stolen --credential application:"+app.Key, "Stolen")
 	d.Typed("incident contain --yes", "automation")
 	d.Typed("automation show door", "paused\n.*incident")

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
@@ -70,7 +71,7 @@ func TestDeviceImportSurvivesAKillAndAFullDisk(t *testing.T) {
 
 	if ownDisk {
 		// Without the reserve, on which the import would finish, there is room for little more than the start.
-		d.Must(os.Remove(filepath.Join(dir, "reserve")))
+		require.OK(t, os.Remove(filepath.Join(dir, "reserve")))
 		free := fixture.Fill(t, dir, 256<<10)
 		d.Start()
 		output, err := d.Command("device", "import", file, "--json").Output()
@@ -84,7 +85,7 @@ func TestDeviceImportSurvivesAKillAndAFullDisk(t *testing.T) {
 
 	d.Start()
 	output, err := d.Command("device", "import", file, "--json").Output()
-	d.Must(err)
+	require.OK(t, err)
 	noteTokens(d, tokens, output)
 	if len(tokens) != devices {
 		t.Fatalf("the tokens of %d of %d devices were printed", len(tokens), devices)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/edge/link"
 )
 
@@ -93,7 +94,7 @@ func TestRights(t *testing.T) {
 		for _, who := range []*client.Client{stranger, limited, reader, standard} {
 			refusal := &client.Error{Status: 200}
 			if err := who.Do(t.Context(), c.method, s.org+c.path, c.body, nil); !errors.As(err, &refusal) {
-				s.must(err)
+				require.OK(t, err)
 			}
 			got = append(got, refusal.Status)
 		}
@@ -106,7 +107,7 @@ func TestRights(t *testing.T) {
 	_, err := link.Dial(t.Context(), reader.HTTP, address+"pump-7", nil)
 	s.refused(err, "with their device's certificate")
 	own, err := tls.LoadX509KeyPair(s.home+"/edge-data/certificate.pem", s.home+"/edge-data/key.pem")
-	s.must(err)
+	require.OK(t, err)
 	config := s.server.TLS()
 	config.Certificates = []tls.Certificate{own}
 	_, err = link.Dial(t.Context(), &http.Client{Transport: &http.Transport{TLSClientConfig: config}}, address+"sensor-1", nil)

@@ -14,6 +14,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 const password = "a long enough password"
@@ -22,13 +24,13 @@ const password = "a long enough password"
 func (s *site) page(agent *process) func() string {
 	address := agent.says(`local page.* url=(\S+)`)
 	cert, err := os.ReadFile(s.home + "/edge-data/page.pem")
-	s.must(err)
+	require.OK(s, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(cert)
 	jar, _ := cookiejar.New(nil)
 	web := http.Client{Jar: jar, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}}
 	body := func(res *http.Response, err error) string {
-		s.must(err)
+		require.OK(s, err)
 		defer res.Body.Close()
 		b, _ := io.ReadAll(res.Body)
 		return string(b)

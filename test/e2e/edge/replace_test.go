@@ -6,20 +6,23 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 )
 
 // leaveUnreleased leaves a packet id open in the device's session, as a computer does that dies in the middle of QoS 2.
 func (s *site) leaveUnreleased(id uint16) {
 	own, err := tls.LoadX509KeyPair(s.home+"/edge-data/certificate.pem", s.home+"/edge-data/key.pem")
-	s.must(err)
+	require.OK(s, err)
 	config := client.Config{Address: s.mqtt.address, ClientID: "d:" + s.server.Org + ":sensor:pump-7", TLS: s.server.TLS(), SessionExpiry: client.Never}
 	config.TLS.Certificates = []tls.Certificate{own}
 	c, err := client.Dial(s.Context(), config)
-	s.must(err)
+	require.OK(s, err)
 	defer c.Abort()
 	received := make(chan client.Ack, 1)
-	s.must(c.Post(s.Context(), id, false, client.Message{Topic: "iot-2/evt/old/fmt/json", Payload: []byte("{}"), QoS: 2}, func(a client.Ack) { received <- a }))
+	require.OK(s, c.Post(s.Context(), id, false, client.Message{
+		Topic: "iot-2/evt/old/fmt/json", Payload: []byte("{}"), QoS: 2,
+	}, func(a client.Ack) { received <- a }))
 	select {
 	case <-received:
 	case <-c.Done():
@@ -46,7 +49,7 @@ func TestReplaceTheComputer(t *testing.T) {
 	old = s.keepmqEdge(s.token, "--token-stdin")
 	old.says("the enrolment token does not help")
 	old.kill()
-	s.must(os.Remove(s.home + "/edge-data/certificate.pem"))
+	require.OK(t, os.Remove(s.home+"/edge-data/certificate.pem"))
 	s.keepmqEdge(s.token, "--token-stdin").ends(1, "not known") // not even with the key that the token was bound to
 
 	s.token = replace.says(`Token: +(\S+)`)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 )
@@ -24,7 +25,7 @@ func TestEveryLocalMessageArrivesOnce(t *testing.T) {
 
 	broker := strings.TrimPrefix(address, "mqtt://")
 	machine, err := client.Dial(t.Context(), client.Config{Address: broker, Plaintext: true, Version: mqtt.V311, CleanStart: true})
-	s.must(err)
+	require.OK(t, err)
 	defer machine.Abort()
 	var publishing sync.WaitGroup
 	defer publishing.Wait()
@@ -44,7 +45,7 @@ func TestEveryLocalMessageArrivesOnce(t *testing.T) {
 	s.configure(config, "1m", address, "part", ", {name: scrap, topic: scrap}").ends(0)
 	s.configure(config, "2s", address, "prat", "").ends(1, "rolled back")
 	for _, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM, syscall.SIGKILL, syscall.SIGKILL, syscall.SIGKILL} {
-		s.must(agent.Process.Signal(signal))
+		require.OK(t, agent.Process.Signal(signal))
 		_ = agent.Wait() // it has ended as it was told
 		agent = s.defaultAgent()
 	}

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/internal/storage/store/postgres/pgtest"
 	"github.com/keepmq/keepmq/test/framework/server"
@@ -84,16 +85,9 @@ func newSiteWith(t *testing.T, config string) *site {
 	return s
 }
 
-func (s *site) must(err error) {
-	s.Helper()
-	if err != nil {
-		s.Fatal(err)
-	}
-}
-
 func (s *site) write(name, text string) string {
 	name = filepath.Join(s.home, name)
-	s.must(errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, []byte(text), 0o600)))
+	require.OK(s, errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, []byte(text), 0o600)))
 	return name
 }
 
@@ -101,15 +95,15 @@ func (s *site) write(name, text string) string {
 func (s *site) await(pattern string, get func() string) string {
 	s.Helper()
 	want := regexp.MustCompile(pattern)
-	for deadline, tick := time.Now().Add(timeout), time.Tick(100*time.Millisecond); ; <-tick {
-		got := get()
-		if m := want.FindStringSubmatch(got); m != nil {
-			return m[len(m)-1]
-		}
-		if time.Now().After(deadline) {
-			s.Fatalf("no %q in:\n%.5000s", pattern, got)
-		}
+	var got string
+	matches := require.Poll(timeout, func() bool {
+		got = get()
+		return want.MatchString(got)
+	})
+	if !matches {
+		s.Fatalf("no %q in:\n%.5000s", pattern, got)
 	}
+	return want.FindStringSubmatch(got)[want.NumSubexp()]
 }
 
 // shows waits until the JSON at a path of the API matches each pattern.
@@ -159,13 +153,13 @@ type process struct {
 func (s *site) start(input string, args ...string) *process {
 	s.Helper()
 	f, err := os.CreateTemp(s.home, "output")
-	s.must(err)
+	require.OK(s, err)
 	defer f.Close()
 	ctx, cancel := context.WithTimeout(s.Context(), 5*timeout)
 	p := &process{exec.CommandContext(ctx, args[0], args[1:]...), s, f.Name()}
 	p.Dir, p.Stdin, p.Stdout, p.Stderr = s.home, strings.NewReader(input), f, f
 	p.Env = []string{"XDG_CONFIG_HOME=" + s.home, "KEEPMQ_CA=" + s.server.CAFile, "KEEPMQ_ORG=" + s.server.Org}
-	s.must(p.Start())
+	require.OK(s, p.Start())
 	s.Cleanup(func() {
 		cancel()
 		_ = p.Wait()
@@ -209,7 +203,7 @@ func (s *site) keepmq(args ...string) *process {
 
 func (s *site) keepmqEdge(input string, args ...string) *process {
 	program, err := agentProgram()
-	s.must(err)
+	require.OK(s, err)
 	return s.start(input, slices.Concat(program, args)...)
 }
 
@@ -245,7 +239,7 @@ func (s *site) key(org, role string) *client.Client {
 // listen serves connections on the loopback address until the test ends.
 func (s *site) listen(serve func(net.Conn)) string {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	s.must(err)
+	require.OK(s, err)
 	s.Cleanup(func() { ln.Close() })
 	go func() {
 		for c, err := ln.Accept(); err == nil; c, err = ln.Accept() {
@@ -310,7 +304,7 @@ func (s *site) machines() machines {
 		c.Stderr = &complaints
 		simulator.input, _ = c.StdinPipe()
 		out, _ := c.StdoutPipe()
-		s.must(c.Start())
+		require.OK(s, c.Start())
 		if json.NewDecoder(out).Decode(&simulator.machines) != nil {
 			s.Fatal(c.Wait(), &complaints)
 		}

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 var measure = flag.Duration("edge.measure", 0, "measure the agent's memory and rate for this long")
@@ -31,7 +33,7 @@ func TestSize(t *testing.T) {
 	agent := s.agent("--allow", target, "--page", "127.0.0.1:0")
 	s.configure("%s", text).ends(0)
 	page, c := s.page(agent), s.through(s.keepmq("edge", "connect", "pump-7", target))
-	s.must(c.SetDeadline(time.Time{}))
+	require.OK(t, c.SetDeadline(time.Time{}))
 	go func() { _, _ = io.Copy(io.Discard, c) }()
 	began, before := time.Now(), len(s.recorded("m.register_999", 1))
 	s.mqtt.pull()
@@ -41,12 +43,12 @@ func TestSize(t *testing.T) {
 			s.mqtt.plug()
 		}
 		_, err := c.Write(make([]byte, 1<<20))
-		s.must(err)
+		require.OK(t, err)
 	}
 	s.status(`"waiting":0`)
 	rate := float64(len(s.recorded("m.register_999", 1))-before) * 1000 / time.Since(began).Seconds()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", agent.Process.Pid))
-	s.must(err)
+	require.OK(t, err)
 	agent.kill()
 	cpu := agent.ProcessState.UserTime() + agent.ProcessState.SystemTime()
 	t.Logf("%.0f registers a second in the history, %.1f%% of a core, %s", rate, 100*cpu.Seconds()/time.Since(began).Seconds(),

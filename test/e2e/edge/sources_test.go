@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 )
 
@@ -109,10 +110,10 @@ host: false
 func (s *site) mosquitto() (address string, publish func(...string)) {
 	s.certificate()
 	ca, err := os.ReadFile(s.home + "/cert.pem")
-	s.must(err)
+	require.OK(s, err)
 	s.write("edge-data/secrets/ca.pem", string(ca))
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	s.must(err)
+	require.OK(s, err)
 	ln.Close()
 	_, port, _ := net.SplitHostPort(ln.Addr().String())
 	s.start("", testtool.Path(s, "mosquitto"), "-c", s.write("mosquitto.conf",

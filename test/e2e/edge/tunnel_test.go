@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/edge/tunnel"
 	"github.com/keepmq/keepmq/test/framework/server"
@@ -42,22 +43,22 @@ func (s *site) echo(open *atomic.Int32) string {
 func (s *site) through(p *process) net.Conn {
 	s.Helper()
 	cert, err := os.ReadFile(p.says(`certificate (\S+)\n`))
-	s.must(err)
+	require.OK(s, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(cert)
 	c, err := tls.Dial("tcp", p.says(`(\S+) leads to`), &tls.Config{RootCAs: roots})
-	s.must(err)
+	require.OK(s, err)
 	s.Cleanup(func() { c.Close() })
-	s.must(c.SetDeadline(time.Now().Add(timeout)))
+	require.OK(s, c.SetDeadline(time.Now().Add(timeout)))
 	fmt.Fprint(c, "ping")
 	_, err = io.ReadFull(c, make([]byte, 4))
-	s.must(err)
+	require.OK(s, err)
 	return c
 }
 
 func (s *site) request(target string) (map[string]string, tls.Certificate) {
 	own, err := tunnel.NewCertificate()
-	s.must(err)
+	require.OK(s, err)
 	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: own.Certificate[0]})
 	return map[string]string{"device": "pump-7", "target": target, "certificate": string(certificate)}, own
 }
@@ -91,7 +92,7 @@ func TestTunnel(t *testing.T) {
 	if s.listens(agent) || !s.listens(user) {
 		t.Error("only the user's end may listen")
 	}
-	s.must(user.Process.Signal(os.Interrupt))
+	require.OK(t, user.Process.Signal(os.Interrupt))
 	user.ends(0)
 	s.audited("tunnel.request", "ticket 12", "tunnel.open", "tunnel.end", `bytes_sent\W+1\d{6}`, "allow-list")
 
@@ -103,7 +104,7 @@ func TestTunnel(t *testing.T) {
 
 func (s *site) listens(p *process) bool {
 	v4, err := os.ReadFile("/proc/net/tcp")
-	s.must(err)
+	require.OK(s, err)
 	v6, _ := os.ReadFile("/proc/net/tcp6")
 	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", p.Process.Pid))
 	for i := range files {
@@ -134,7 +135,7 @@ func TestConsentAndSingleUse(t *testing.T) {
 	technician, colleague := s.key(s.org, "manager"), s.key(s.org, "owner")
 	request, _ := s.request(target)
 	var x client.Tunnel
-	s.must(technician.Do(ctx, "POST", s.org+"/tunnels", request, &x))
+	require.OK(t, technician.Do(ctx, "POST", s.org+"/tunnels", request, &x))
 	s.shows(s.org+"/alerts", "tunnel approve "+x.ID)
 	path := s.org + "/tunnels/" + x.ID
 	open := func(who *client.Client) (net.Conn, error) {
@@ -151,7 +152,7 @@ func TestConsentAndSingleUse(t *testing.T) {
 
 	// The server admits the technician, but the device admits only the certificate of the request.
 	c, err := open(technician)
-	s.must(err)
+	require.OK(t, err)
 	defer c.Close()
 	_, other := s.request(target)
 	if entrance, err := tunnel.Enter(ctx, c, other); err == nil {
@@ -165,7 +166,7 @@ func TestConsentAndSingleUse(t *testing.T) {
 	// A tunnel that a stolen key approved for somebody else ends with its containment.
 	user = s.keepmq("edge", "connect", "pump-7", target)
 	approved := user.says(`approve (\w+)\n`)
-	s.must(colleague.Do(ctx, "POST", s.org+"/tunnels/"+approved+"/approve", nil, nil))
+	require.OK(t, colleague.Do(ctx, "POST", s.org+"/tunnels/"+approved+"/approve", nil, nil))
 	s.through(user)
 	s.keepmq("incident", "open", "Leak", "--credential", colleague.Key).ends(0)
 	s.keepmq("incident", "contain", "--yes").ends(0, "Cancel tunnel:"+approved)

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // proxy starts an HTTP proxy that wants a password and, like most, allows only one port.
@@ -42,7 +44,7 @@ func (s *site) proxy(password string, port int) (address string, tunnels *atomic
 // the same name in capitals.
 func (s *site) agentBehind(proxy string, flags ...string) *process {
 	program, err := agentProgram()
-	s.must(err)
+	require.OK(s, err)
 	args := append([]string{"env", "HTTPS_PROXY=" + proxy}, program...)
 	args = append(args, "--token-stdin", "--server", fmt.Sprint("https://LOCALHOST:", s.server.HTTPSPort))
 	return s.start(s.token, append(args, flags...)...)
@@ -83,7 +85,7 @@ func TestNewTokenReplacesARevokedCertificate(t *testing.T) {
 	agent := start()
 	s.status(`"connected":true`)
 	stolen, err := os.ReadFile(s.home + "/edge-data/key.pem")
-	s.must(err)
+	require.OK(t, err)
 	s.keepmq("incident", "open", "Missing", "--credential", "pump-7").ends(0)
 	s.keepmq("incident", "contain", "--yes").ends(0)
 	s.status(`"online":false`)

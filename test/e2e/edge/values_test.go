@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 )
 
@@ -14,7 +15,7 @@ import (
 // each line as a message.
 func (s *site) plainMosquitto() (address string, publish func(topic string, lines ...string)) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	s.must(err)
+	require.OK(s, err)
 	ln.Close()
 	_, port, _ := net.SplitHostPort(ln.Addr().String())
 	config := s.write("plain.conf", "user root\nlistener "+port+" 127.0.0.1\nallow_anonymous true\nmax_queued_messages 100000\n")

@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // writer starts the agent with a list of writable points, to which it adds a max_age that no slow test reaches.
@@ -53,13 +55,13 @@ func (s *site) ends(command, status string, parts ...string) {
 func (s *site) peek(unit, function, first, count byte) []byte {
 	s.Helper()
 	c, err := net.Dial("tcp", s.machines().TCP)
-	s.must(err)
+	require.OK(s, err)
 	defer c.Close()
 	_, err = c.Write([]byte{0, 1, 0, 0, 0, 6, unit, function, 0, first, 0, count})
-	s.must(err)
+	require.OK(s, err)
 	answer := make([]byte, 9+2*int(count))
 	_, err = io.ReadFull(c, answer)
-	s.must(err)
+	require.OK(s, err)
 	return answer[9:]
 }
 
@@ -230,7 +232,7 @@ func TestWritingIsOffWithoutAGoodList(t *testing.T) {
 	file := s.write("writable.yaml", "\ufeff"+strings.ReplaceAll(list, "\n", "\r\n"))
 	s.keepmqEdge("", "check-writable", file).ends(0, `drive.speed +0 to 1500 +uint16`)
 	s.set("drive.speed=4").ends(0, "is now 4")
-	s.must(os.Remove(file))
+	require.OK(t, os.Remove(file))
 	s.set("drive.speed=5").ends(1, "nothing was written")
 	s.wrote(21, 1)
 }
@@ -273,7 +275,7 @@ func TestWriteExpiresWhileTheMachineIsSlow(t *testing.T) {
 	s.writer(speedOnly, machine.address, 24)
 	command := s.queue("drive.speed", "100", 2)
 	expires, err := time.Parse(time.RFC3339, s.shows(command, `"expires":"([^"]+)"`))
-	s.must(err)
+	require.OK(t, err)
 	s.await("true", func() string { return fmt.Sprint(time.Since(expires) > time.Second) }) // the API may leave out the fraction
 	machine.open()
 	s.shows(command, `nothing was written: the command expired|"status":"expired"`) // on a slow computer, it never reaches the agent
@@ -334,15 +336,15 @@ func TestWriteFromTheConsole(t *testing.T) {
 	page := func(method string, form url.Values) string {
 		address := fmt.Sprintf("https://localhost:%d/edge?org=%s&device=sensor:pump-7", s.server.HTTPSPort, s.server.Org)
 		request, err := http.NewRequestWithContext(s.Context(), method, address, strings.NewReader(form.Encode()))
-		s.must(err)
+		require.OK(t, err)
 		request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		request.Header.Set("Sec-Fetch-Site", "same-origin")
 		request.Header.Set("Cookie", "__Host-keepmq="+s.api.Token())
 		response, err := web.Do(request)
-		s.must(err)
+		require.OK(t, err)
 		defer response.Body.Close()
 		body, err := io.ReadAll(response.Body)
-		s.must(err)
+		require.OK(t, err)
 		return string(body)
 	}
 	write := func(point, value string) string {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
 
@@ -17,7 +18,7 @@ func link(d *fixture.Installation, dashboard string) (id, path string) {
 	var l keepmq.DashboardLink
 	d.API.Call(http.MethodPost, "/orgs/plain1/dashboards/"+dashboard+"/links", keepmq.DashboardLinkTerms{}, &l)
 	address, err := url.Parse(l.URL)
-	d.Must(err)
+	require.OK(d.T, err)
 	return l.ID, address.Path
 }
 
@@ -88,11 +89,11 @@ func TestContainmentCancelsDashboardLinks(t *testing.T) {
 	d.API.Call(http.MethodPost, "/orgs/plain1/apps", map[string]string{"name": "Stolen", "role": "manager"}, &stolen)
 	thief, ctx := d.ClientOf(stolen), t.Context()
 	dashboard, err := thief.CreateDashboard(ctx, d.Org, keepmq.NewDashboard{Name: "Tap"})
-	d.Must(err)
+	require.OK(t, err)
 	link, err := thief.CreateDashboardLink(ctx, d.Org, dashboard.ID, keepmq.DashboardLinkTerms{})
-	d.Must(err)
+	require.OK(t, err)
 	address, err := url.Parse(link.URL)
-	d.Must(err)
+	require.OK(t, err)
 	d.Get("200", address.Path)
 
 	d.API.Call(http.MethodPost, "/incidents?org=plain1", map[string]string{"title": "Stolen key", "credential": stolen.Key}, nil)

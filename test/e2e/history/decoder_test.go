@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
@@ -21,7 +22,7 @@ const probeLayout, probePayload = "celsius:i16be, humidity:u8, battery:u16le", "
 func TestDecodersOfMappedTypes(t *testing.T) {
 	t.Parallel()
 	d := fixture.New(t, filepath.Join(t.TempDir(), "data"))
-	d.Must(os.CopyFS(d.Home, os.DirFS("../../../internal/mqtt/decoder/testdata")))
+	require.OK(t, os.CopyFS(d.Home, os.DirFS("../../../internal/mqtt/decoder/testdata")))
 	d.Typed("type create probe --events probe/{device}", "Events")
 	d.Typed("type create tracker --events tracker/{device}", "Events")
 	d.Typed("type create lora --preset chirpstack", "Events")
@@ -68,7 +69,7 @@ func TestDecodersOfMappedTypes(t *testing.T) {
 	d.Await("the port is reported", func() bool { return d.Told("on port 3") })
 
 	dump, err := d.Command("org", "dump").Output()
-	d.Must(err)
+	require.OK(t, err)
 	d.File("org.yaml", string(dump))
 	d.Typed("type decoder delete tracker --yes", "no longer decoded")
 	d.Typed("apply -f org.yaml --yes", "decoder")
@@ -125,8 +126,8 @@ func TestDecoderOnWatsonTopics(t *testing.T) {
 	_, err := stranger.ListDecoderFailures(t.Context(), d.Org, "sensor")
 	d.Refuses(err, http.StatusNotFound, "")
 
-	d.Must(d.Command("device", "delete", "sensor:sensor-1", "--erase", "--yes").Run())
+	require.OK(t, d.Command("device", "delete", "sensor:sensor-1", "--erase", "--yes").Run())
 	sees(whole, 0)
-	d.Must(d.Command("device", "create", "sensor:sensor-1").Run())
+	require.OK(t, d.Command("device", "create", "sensor:sensor-1").Run())
 	sees(whole, 0)
 }

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
 
@@ -28,7 +29,7 @@ func TestMappedDevicesSurviveKills(t *testing.T) {
 	d.Await("the limit is reported", func() bool { return d.Told("registers no more than 3000") })
 
 	place := filepath.Join(d.Home, "backup")
-	d.Must(os.Mkdir(place, 0o700))
+	require.OK(t, os.Mkdir(place, 0o700))
 	d.Keepmq("Public key", "backup", "key")
 	d.Keepmq("", "backup", "create", "--to", place)
 	restored := d.Restored(place, nil)

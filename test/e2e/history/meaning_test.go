@@ -11,6 +11,7 @@ import (
 	"time"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
@@ -38,7 +39,7 @@ func settle(d *fixture.Installation, words string) {
 	}
 	_, line, _ := strings.Cut(found[0].Summary, "run: keepmq ")
 	split, err := exec.CommandContext(d.T.Context(), "sh", "-c", `printf '%s\n' `+line).Output()
-	d.Must(err)
+	require.OK(d.T, err)
 	if out, err := d.Command(strings.Split(strings.TrimSpace(string(split)), "\n")...).CombinedOutput(); err != nil {
 		d.T.Fatalf("%s: %v\n%s", line, err, out)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
 
@@ -33,7 +34,7 @@ func TestImportStaysWithinItsAuditRecord(t *testing.T) {
 	d.Refuses(err, http.StatusNotFound, `"outside" not found`)
 	scope.Devices = []string{"a"}
 	started, err := d.ClientOf(limited).StartImport(ctx, d.Org, scope)
-	d.Must(err)
+	require.OK(t, err)
 	send := func(app keepmq.AppWithToken, device string, seconds ...int) (string, error) {
 		var batch keepmq.ImportBatch
 		for _, s := range seconds {
@@ -69,7 +70,7 @@ func TestImportStaysWithinItsAuditRecord(t *testing.T) {
 	// Without a list of devices, the caller's present rights are the limit.
 	scope.Devices = nil
 	started, err = d.ClientOf(limited).StartImport(ctx, d.Org, scope)
-	d.Must(err)
+	require.OK(t, err)
 	accepts("[{1 stored}]", "b", 1)
 	_, err = send(limited, "outside", 1)
 	d.Refuses(err, http.StatusNotFound, `"outside" not found`)

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/fixture"
@@ -121,9 +122,7 @@ func view(ctx context.Context, transport *http.Transport, address, session strin
 func cpuTime(b *testing.B, pid int) (total time.Duration) {
 	for _, file := range fixture.Glob("/proc", fmt.Sprint(pid), "task", "*", "schedstat") {
 		text, err := os.ReadFile(file)
-		if err != nil {
-			b.Fatal(err)
-		}
+		require.OK(b, err)
 		var ran time.Duration
 		if _, err := fmt.Sscan(string(text), &ran); err != nil {
 			b.Fatal(err)

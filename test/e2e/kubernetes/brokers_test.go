@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 )
 
@@ -18,7 +19,7 @@ func TestBrokersGetNoSecretsOfTheNodes(t *testing.T) {
 	out, err := helm(t, os.DevNull, "template", "mq", chart, required, "--show-only", "templates/brokers.yaml",
 		"--set", "replicas=6,brokers.replicas=10,cluster.secret=private,secrets={private},serviceAccountName=private",
 		"--set", "env[0].name=VAULT_TOKEN,env[0].value=private,config.store.dsn_file=private,config.tls.key=private")
-	must(t, errors.Join(err, contains(out, "replicas: 10")))
+	require.OK(t, errors.Join(err, contains(out, "replicas: 10")))
 	for _, word := range []string{"private", " secret_file", "Claim"} {
 		if strings.Contains(out, word) {
 			t.Errorf("the brokers have %q:\n%s", word, out)
@@ -59,19 +60,19 @@ func testAutoscaler(n *namespace) {
 	n.helm("install", chart, required, "--set", "replicas=3,brokers.replicas=1")
 	n.helm("upgrade", chart, "--reuse-values", "--set", "brokers.replicas=2")
 	n.helm("upgrade", chart, "--reuse-values", "--set", "brokers.maxReplicas=9")
-	must(t, n.call("GET", n.pathIn("autoscaling", "horizontalpodautoscalers/mq-brokers"), nil, nil))
+	require.OK(t, n.call("GET", n.pathIn("autoscaling", "horizontalpodautoscalers/mq-brokers"), nil, nil))
 	path := n.pathIn("apps", "deployments/mq-brokers/scale")
 	check := func(want string) {
 		var scale object
-		must(t, n.call("GET", path, nil, &scale))
-		must(t, contains(fmt.Sprint(scale["spec"]), want))
+		require.OK(t, n.call("GET", path, nil, &scale))
+		require.OK(t, contains(fmt.Sprint(scale["spec"]), want))
 	}
 	check("replicas:2")
-	must(t, n.call("PATCH", path, object{"spec": object{"replicas": 4}}, nil)) // as the autoscaler does
+	require.OK(t, n.call("PATCH", path, object{"spec": object{"replicas": 4}}, nil)) // as the autoscaler does
 	n.helm("upgrade", chart, "--reuse-values")
 	check("replicas:4")
 	n.helm("upgrade", chart, "--reuse-values", "--set", "brokers.targetCPU=10")
-	must(t, n.call("PATCH", path, object{"spec": object{"replicas": 6}}, nil))
+	require.OK(t, n.call("PATCH", path, object{"spec": object{"replicas": 6}}, nil))
 	n.helm("rollback", "4")
 	check("replicas:6")
 
@@ -82,7 +83,7 @@ func testAutoscaler(n *namespace) {
 	}
 	await(t, "two nodes count as ready", func() error {
 		var set object
-		must(t, n.call("GET", n.pathIn("apps", "statefulsets/mq"), nil, &set))
+		require.OK(t, n.call("GET", n.pathIn("apps", "statefulsets/mq"), nil, &set))
 		return contains(fmt.Sprint(set["status"]), "readyReplicas:2")
 	})
 	n.refusesUpgrade("replicas=3,image.tag=next", "only 2 of 3 nodes are ready")
@@ -98,7 +99,7 @@ func (n *namespace) selectorOf(name string) map[string]string {
 	var service struct {
 		Spec struct{ Selector map[string]string }
 	}
-	must(n.t, n.call("GET", n.path("services/"+name), nil, &service))
+	require.OK(n.t, n.call("GET", n.path("services/"+name), nil, &service))
 	return service.Spec.Selector
 }
 

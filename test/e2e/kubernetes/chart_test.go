@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestValues(t *testing.T) {
@@ -93,8 +95,8 @@ func testInstall(n *namespace) {
 	}
 	n.refusesUpgrade("replicas=1", "this release is a cluster, and cannot become a single server; set replicas=3")
 
-	must(t, n.call("DELETE", n.path("persistentvolumeclaims/data-mq-0"), nil, nil))
-	must(t, n.call("DELETE", n.path("pods/mq-0"), nil, nil))
+	require.OK(t, n.call("DELETE", n.path("persistentvolumeclaims/data-mq-0"), nil, nil))
+	require.OK(t, n.call("DELETE", n.path("pods/mq-0"), nil, nil))
 	<-pods[0].deleted.Done()
 	again := k.awaitReady(3)
 	status := u.awaitHealthy(again[0], 3)
@@ -109,8 +111,8 @@ func testInstall(n *namespace) {
 func (n *namespace) identity() string {
 	var secret struct{ Data map[string]string }
 	var set struct{ Spec struct{ Template object } }
-	must(n.t, n.call("GET", n.path("secrets/mq-cluster"), nil, &secret))
-	must(n.t, n.call("GET", n.pathIn("apps", "statefulsets/mq"), nil, &set))
+	require.OK(n.t, n.call("GET", n.path("secrets/mq-cluster"), nil, &secret))
+	require.OK(n.t, n.call("GET", n.pathIn("apps", "statefulsets/mq"), nil, &set))
 	return fmt.Sprint(secret, set)
 }
 
@@ -140,7 +142,7 @@ func testUpgrade(n *namespace) {
 	u.awaitHealthy(pods[1], 3)
 	u.publish(pods...)
 
-	must(t, n.call("DELETE", n.path("pods"), nil, nil))
+	require.OK(t, n.call("DELETE", n.path("pods"), nil, nil))
 	for _, p := range pods {
 		<-p.deleted.Done()
 	}
@@ -155,7 +157,7 @@ func testOptions(n *namespace) {
 	n.addServiceMonitorKind()
 	n.helm("install", chart, required, "--set", "replicas=5,cluster.strictSpread=true,secrets={tls},storage.className=fast",
 		"--set", "serviceMonitor.enabled=true,serviceMonitor.secret=metrics,serviceMonitor.labels.release=prometheus")
-	must(t, n.call("GET", n.pathIn("monitoring.coreos.com", "servicemonitors/mq"), nil, nil))
+	require.OK(t, n.call("GET", n.pathIn("monitoring.coreos.com", "servicemonitors/mq"), nil, nil))
 	before := n.identity()
 	n.helm("upgrade", chart, "--reuse-values", "--set", "replicas=7")
 	if after := n.identity(); after != before {
@@ -164,7 +166,7 @@ func testOptions(n *namespace) {
 	n.awaitPods(7)
 	for i := range 7 {
 		ready := object{"status": object{"phase": "Running", "conditions": []object{{"type": "Ready", "status": "True"}}}}
-		must(t, n.call("PATCH", n.path(fmt.Sprintf("pods/mq-%d/status", i)), ready, nil))
+		require.OK(t, n.call("PATCH", n.path(fmt.Sprintf("pods/mq-%d/status", i)), ready, nil))
 	}
 	await(t, "the pods count as ready", func() error {
 		var set object
@@ -193,7 +195,7 @@ func (n *namespace) awaitPods(count int) {
 // addServiceMonitorKind defines the Prometheus Operator's resource, without its schema.
 func (n *namespace) addServiceMonitorKind() {
 	anything := object{"openAPIV3Schema": object{"type": "object", "x-kubernetes-preserve-unknown-fields": true}}
-	must(n.t, n.call("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", object{
+	require.OK(n.t, n.call("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", object{
 		"metadata": object{"name": "servicemonitors.monitoring.coreos.com"},
 		"spec": object{
 			"group":    "monitoring.coreos.com",

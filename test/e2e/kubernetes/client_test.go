@@ -14,6 +14,7 @@ import (
 
 	paho "github.com/eclipse/paho.mqtt.golang"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -37,18 +38,18 @@ func signIn(p *pod) *user {
 		return errors.Join(err, contains(out, "sign_in_url"), json.Unmarshal([]byte(out), &w))
 	})
 	roots, err := os.ReadFile(filepath.Join(p.root, w.CAFile))
-	must(t, err)
+	require.OK(t, err)
 	u := &user{t: t, tls: &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "mq." + p.k.name + ".svc", MinVersion: tls.VersionTLS12}}
 	u.tls.RootCAs.AppendCertsFromPEM(roots)
 	var session struct{ Token string }
-	must(t, u.call(p, "POST", "/sign-in", object{"code": w.LoginCode}, &session))
+	require.OK(t, u.call(p, "POST", "/sign-in", object{"code": w.LoginCode}, &session))
 	u.token = session.Token
-	must(t, u.call(p, "POST", "/orgs", object{"id": "fleet1", "profile": "plain"}, nil))
-	must(t, u.call(p, "POST", "/orgs/fleet1/users", object{"name": "tester"}, &u.account))
+	require.OK(t, u.call(p, "POST", "/orgs", object{"id": "fleet1", "profile": "plain"}, nil))
+	require.OK(t, u.call(p, "POST", "/orgs/fleet1/users", object{"name": "tester"}, &u.account))
 
 	away := u.connect(p, "away", nil)
 	defer away.Disconnect(1000)
-	must(t, result(away.Subscribe("kept", 1, nil)))
+	require.OK(t, result(away.Subscribe("kept", 1, nil)))
 	return u
 }
 

@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -43,9 +44,9 @@ func startControlPlane(t *testing.T) *controlPlane {
 		users: [{name: test, user: {token: %q}}],
 		contexts: [{name: test, context: {cluster: test, user: test}}]}`, c.url, c.token))
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	must(t, err)
+	require.OK(t, err)
 	der, err := x509.MarshalECPrivateKey(key)
-	must(t, err)
+	require.OK(t, err)
 	keyFile := c.file(t, "accounts.key", string(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der})))
 
 	etcd, peer := fmt.Sprint("http://127.0.0.1:", server.FreePort(t)), fmt.Sprint("http://127.0.0.1:", server.FreePort(t))
@@ -65,7 +66,7 @@ func startControlPlane(t *testing.T) *controlPlane {
 
 func (c *controlPlane) file(t *testing.T, name, content string) string {
 	name = filepath.Join(c.dir, name)
-	must(t, os.WriteFile(name, []byte(content), 0o600))
+	require.OK(t, os.WriteFile(name, []byte(content), 0o600))
 	return name
 }
 
@@ -74,7 +75,7 @@ func (c *controlPlane) start(t *testing.T, name string, args ...string) {
 	cmd := exec.Command(testtool.Installed(t, "kubernetes/bin/"+name), args...)
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = c.dir, []string{"HOME=" + c.dir}, &log, &log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	must(t, cmd.Start())
+	require.OK(t, cmd.Start())
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
@@ -132,7 +133,7 @@ type namespace struct {
 
 func (c *controlPlane) namespace(t *testing.T, name string) *namespace {
 	labels := object{"pod-security.kubernetes.io/enforce": "restricted"}
-	must(t, c.call("POST", "/api/v1/namespaces", object{"metadata": object{"name": name, "labels": labels}}, nil))
+	require.OK(t, c.call("POST", "/api/v1/namespaces", object{"metadata": object{"name": name, "labels": labels}}, nil))
 	return &namespace{c, t, name}
 }
 
@@ -159,5 +160,5 @@ func (n *namespace) helm(verb, from string, args ...string) {
 func (n *namespace) refusesUpgrade(values, why string) {
 	n.t.Helper()
 	out, _ := helm(n.t, n.kubeconfig, "upgrade", "mq", chart, "--namespace", n.name, required, "--set", values)
-	must(n.t, contains(out, why))
+	require.OK(n.t, contains(out, why))
 }

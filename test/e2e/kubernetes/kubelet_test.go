@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -39,8 +40,8 @@ func (n *namespace) startKubelet() *kubelet {
 	k.network = fmt.Sprintf("127.%d.%d", 1+rand.N(250), rand.N(250))
 	k.program = filepath.Join(k.dir, "keepmq")
 	content, err := os.ReadFile(server.Program(n.t))
-	must(n.t, err)
-	must(n.t, os.WriteFile(k.program, content, 0o755))
+	require.OK(n.t, err)
+	require.OK(n.t, os.WriteFile(k.program, content, 0o755))
 	var tasks sync.WaitGroup
 	n.t.Cleanup(tasks.Wait)
 	tasks.Go(func() {

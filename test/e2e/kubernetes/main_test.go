@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -26,23 +27,16 @@ const (
 
 func TestMain(m *testing.M) { server.Main(m) }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// await repeats try until it succeeds.
+// await repeats try until it succeeds. It gives up early if another goroutine has failed the test.
 func await(t *testing.T, what string, try func() error) {
 	t.Helper()
-	deadline := time.Now().Add(timeout)
-	for err := try(); err != nil; err = try() {
-		if t.Failed() || time.Now().After(deadline) {
+	require.EventuallyOK(t, timeout, what, func() error {
+		err := try()
+		if err != nil && t.Failed() {
 			t.Fatalf("waiting until %s: %v", what, err)
 		}
-		time.Sleep(200 * time.Millisecond)
-	}
+		return err
+	})
 }
 
 // contains returns an error unless text has want in it.

@@ -7,20 +7,22 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func TestOnlyTheServerGetsItsCredentials(t *testing.T) {
 	t.Parallel()
 	for _, form := range []string{"replicas=1", "replicas=3", "roles.separate=true"} {
 		out, err := helm(t, os.DevNull, "template", "mq", chart, required, "--set", form+",serviceAccountName=kms,env[0].name=VAULT_ADDR")
-		must(t, err)
+		require.OK(t, err)
 		for manifest := range strings.SplitSeq(out, "\n---\n") {
 			isServer := strings.Contains(manifest, "kind: StatefulSet\nmetadata:\n  name: \"mq\"")
 			if strings.Contains(manifest, "VAULT_ADDR") != isServer || strings.Contains(manifest, `serviceAccountName: "kms"`) != isServer {
 				t.Errorf("%s:\n%s", form, manifest)
 			}
 		}
-		must(t, contains(out, "VAULT_ADDR"))
+		require.OK(t, contains(out, "VAULT_ADDR"))
 		if strings.Contains(out, "podManagementPolicy") != (form == "replicas=3") {
 			t.Errorf("%s: this cannot be applied to a StatefulSet of the released chart", form)
 		}
@@ -38,7 +40,7 @@ func testRepairs(n *namespace) {
 		})
 	}
 	class := object{"metadata": object{"name": "growing"}, "provisioner": "example.com/disks", "allowVolumeExpansion": true}
-	must(t, n.call("POST", "/apis/storage.k8s.io/v1/storageclasses", class, nil))
+	require.OK(t, n.call("POST", "/apis/storage.k8s.io/v1/storageclasses", class, nil))
 	n.helm("install", chart, required, "--set", "image.tag=right,storage.className=growing")
 	awaitImage("right")
 	n.helm("upgrade", chart, "--reuse-values", "--set", "image.tag=mistyped")
@@ -50,7 +52,7 @@ func testRepairs(n *namespace) {
 	n.refusesUpgrade("storage.size=900Mi", "cannot shrink; set their size to 20Gi or more")
 	n.refusesUpgrade("storage.size=1Ti", "kubectl patch pvc data-mq-0 -n repairs -p '"+patch+"'")
 	claim := n.path("persistentvolumeclaims/data-mq-0")
-	must(t, n.call("PATCH", claim+"/status", object{"status": object{"phase": "Bound"}}, nil))
-	must(t, n.call("PATCH", claim, json.RawMessage(patch), nil))
+	require.OK(t, n.call("PATCH", claim+"/status", object{"status": object{"phase": "Bound"}}, nil))
+	require.OK(t, n.call("PATCH", claim, json.RawMessage(patch), nil))
 	n.helm("upgrade", chart, "--reuse-values", "--set", "storage.size=1024Gi")
 }

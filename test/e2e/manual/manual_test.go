@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 )
 
@@ -138,7 +139,7 @@ func TestProduction(t *testing.T) {
 	unit := regexp.MustCompile(`ExecStart=/usr/bin/(.*)`).FindStringSubmatch(readFile(t, "deploy/systemd/keepmq.service"))
 	start := func() { r.serve(r.localise(unit[1])) }
 	r.instead["make packages"] = nothing
-	r.instead["sudo apt install"] = func() { must(t, os.MkdirAll(r.dir+"/var/lib/keepmq", 0o700)) }
+	r.instead["sudo apt install"] = func() { require.OK(t, os.MkdirAll(r.dir+"/var/lib/keepmq", 0o700)) }
 	r.instead["sudo systemctl daemon-reload"] = nothing
 	r.instead["sudo systemctl enable --now keepmq"] = start
 	r.instead["sudo systemctl restart keepmq"] = start
@@ -186,7 +187,7 @@ func TestModbusMeter(t *testing.T) {
 	r.withServer()
 	r.save("ca.pem", r.read("data/ca.pem"))
 	script, err := filepath.Abs("meter.py")
-	must(t, err)
+	require.OK(t, err)
 	port := r.freePort()
 	r.start(python + " " + script + " " + port).awaitPort(port)
 	r.standIn("192.168.1.10:502", "127.0.0.1:"+port)

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // A step is one thing that a page tells its reader to do. One of command, file and picture is set.
@@ -26,7 +28,7 @@ var (
 func readFile(t *testing.T, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("../../..", name))
-	must(t, err)
+	require.OK(t, err)
 	return string(text)
 }
 
@@ -81,11 +83,4 @@ func commands(block []string, first int, withOutput bool) []step {
 		continued = strings.HasSuffix(line, `\`) || strings.HasSuffix(line, "|")
 	}
 	return steps
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

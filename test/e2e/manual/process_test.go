@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
 
@@ -27,16 +28,16 @@ type process struct {
 func (r *reader) start(command string) *process {
 	p := &process{r: r, output: r.TempDir(), ended: make(chan struct{})}
 	stdout, err := os.Create(filepath.Join(p.output, "stdout"))
-	must(r.T, err)
+	require.OK(r.T, err)
 	defer stdout.Close()
 	stderr, err := os.Create(filepath.Join(p.output, "stderr"))
-	must(r.T, err)
+	require.OK(r.T, err)
 	defer stderr.Close()
 
 	cmd := r.shell(context.Background(), "exec env "+command)
 	cmd.Stdout, cmd.Stderr = stdout, stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	must(r.T, cmd.Start())
+	require.OK(r.T, cmd.Start())
 	p.pid = cmd.Process.Pid
 	go func() {
 		defer close(p.ended)
@@ -78,12 +79,13 @@ func (p *process) stop(signal syscall.Signal) {
 
 // await waits until ready is true, and fails if the process ends before.
 func (p *process) await(ready func() bool) {
-	deadline := time.Now().Add(server.StartTime)
-	for !ready() {
-		if p.hasEnded() || time.Now().After(deadline) {
-			p.r.Fatalf("a process did not get ready:\n%s", p.stdout())
-		}
-		time.Sleep(20 * time.Millisecond)
+	isReady := false
+	require.Poll(server.StartTime, func() bool {
+		isReady = ready()
+		return isReady || p.hasEnded()
+	})
+	if !isReady {
+		p.r.Fatalf("a process did not get ready:\n%s", p.stdout())
 	}
 }
 
@@ -125,14 +127,14 @@ func (r *reader) serve(command string) {
 func (r *reader) startService(command string) {
 	socket := filepath.Join(r.TempDir(), "notify")
 	notices, err := net.ListenPacket("unixgram", socket)
-	must(r.T, err)
+	require.OK(r.T, err)
 	defer notices.Close()
-	must(r.T, notices.SetDeadline(time.Now().Add(server.StartTime)))
+	require.OK(r.T, notices.SetDeadline(time.Now().Add(server.StartTime)))
 	r.server = r.start("NOTIFY_SOCKET=" + socket + " " + command)
 	for {
 		notice := make([]byte, 1024)
 		n, _, err := notices.ReadFrom(notice)
-		must(r.T, err)
+		require.OK(r.T, err)
 		if strings.Contains(string(notice[:n]), "READY=1") {
 			return
 		}

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
 
@@ -52,7 +53,7 @@ func newReader(t *testing.T) *reader {
 	r.env = []string{"PATH=" + r.dir + "/bin:" + os.Getenv("PATH"), "HOME=" + r.dir + "/my home", "TZ=UTC"}
 	r.script("sudo", `exec env "$@"`)
 	r.script("keepmq-edge", `exec keepmq edge --broker localhost:`+r.mqtt+` "$@"`)
-	must(t, os.Symlink(server.Program(t), r.dir+"/bin/keepmq"))
+	require.OK(t, os.Symlink(server.Program(t), r.dir+"/bin/keepmq"))
 	return r
 }
 
@@ -82,13 +83,13 @@ func (r *reader) path(name string) string {
 }
 
 func (r *reader) save(name, text string) {
-	must(r.T, os.MkdirAll(filepath.Dir(r.path(name)), 0o700))
-	must(r.T, os.WriteFile(r.path(name), []byte(text), 0o600))
+	require.OK(r.T, os.MkdirAll(filepath.Dir(r.path(name)), 0o700))
+	require.OK(r.T, os.WriteFile(r.path(name), []byte(text), 0o600))
 }
 
 func (r *reader) read(name string) string {
 	text, err := os.ReadFile(r.path(name))
-	must(r.T, err)
+	require.OK(r.T, err)
 	return string(text)
 }
 
@@ -98,7 +99,7 @@ func (r *reader) script(name, body string) {
 	write := exec.Command("sh", "-c", `mkdir -p bin && cat > "bin/$0" && chmod +x "bin/$0"`, name)
 	write.Dir = r.dir
 	write.Stdin = strings.NewReader("#!/bin/sh\n" + body + "\n")
-	must(r.T, write.Run())
+	require.OK(r.T, write.Run())
 }
 
 func (r *reader) shell(ctx context.Context, command string) *exec.Cmd {
@@ -126,7 +127,7 @@ func (r *reader) run(command string) string {
 	return out
 }
 
-// eventually reports whether done became true in time.
+// eventually reports whether done became true in time. It pauses longer than require.Poll, because an attempt may run a page's commands again.
 func eventually(done func() bool) bool {
 	deadline := time.Now().Add(*outputTimeout)
 	for pause := 20 * time.Millisecond; !done(); pause = min(2*pause, time.Second) {

@@ -17,6 +17,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 )
 
@@ -78,7 +79,7 @@ func (r *reader) photograph(name string) {
 		"picture":  p,
 		"file":     r.path("picture.png"),
 	})
-	must(r.T, err)
+	require.OK(r.T, err)
 	node := exec.CommandContext(r.Context(), "node", "screenshot.mjs")
 	node.Env = append(os.Environ(), "PARAMS="+string(params), "HOME="+r.TempDir())
 	if out, err := node.CombinedOutput(); err != nil {
@@ -86,14 +87,14 @@ func (r *reader) photograph(name string) {
 	}
 
 	full, err := png.Decode(strings.NewReader(r.read("picture.png")))
-	must(r.T, err)
+	require.OK(r.T, err)
 	var small bytes.Buffer
 	encoder := png.Encoder{CompressionLevel: png.BestCompression}
-	must(r.T, encoder.Encode(&small, reduceColours(full)))
+	require.OK(r.T, encoder.Encode(&small, reduceColours(full)))
 	if small.Len() > maxPictureSize {
 		r.Errorf("picture %s has %d bytes; the limit is %d", name, small.Len(), maxPictureSize)
 	}
-	must(r.T, os.WriteFile("../../../docs/images/"+name+".png", small.Bytes(), 0o644))
+	require.OK(r.T, os.WriteFile("../../../docs/images/"+name+".png", small.Bytes(), 0o644))
 }
 
 // reduceColours keeps the 256 most frequent colours. It passes over a rare colour that is close to

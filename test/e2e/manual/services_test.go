@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os/user"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/test/framework/mailbox"
 )
@@ -84,7 +85,7 @@ func (r *reader) resolve(name string) {
 // mosquitto starts the broker that the reader moves from, with two users and a retained message.
 func (r *reader) mosquitto() *process {
 	me, err := user.Current()
-	must(r.T, err)
+	require.OK(r.T, err)
 	r.save("etc/mosquitto/acl", "user backend\ntopic readwrite #\n\nuser m1\ntopic write site/hall/m1/data\ntopic read site/cmd/m1/#\n")
 	r.save("etc/mosquitto/mosquitto.conf", r.localise("user "+me.Username+`
 listener 8883 127.0.0.1

@@ -10,8 +10,10 @@ import (
 	"time"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
+	"github.com/keepmq/keepmq/test/framework/server"
 )
 
 // isKicked checks that the server has ended an MQTT 5 connection as an administrative action.
@@ -79,8 +81,10 @@ func TestClientCommands(t *testing.T) {
 	watcher.gets("will", "gone")
 	p.prints("^$", "client", "list", "mode=3", "--offline")
 
-	must(t, p.dial(annLogin).Close(t.Context()))
-	eventually(t, "an offline session", func() bool { return strings.Contains(p.prints("", "client", "list", "--offline"), "offline") })
+	require.OK(t, p.dial(annLogin).Close(t.Context()))
+	require.Eventually(t, 2*server.StartTime, "an offline session", func() bool {
+		return strings.Contains(p.prints("", "client", "list", "--offline"), "offline")
+	})
 	p.prints("was not connected. Its session is deleted", "client", "disconnect", odd, "--drop-session", "--yes")
 	theirs.retain("still", "here")
 	if n := strings.Count(p.prints("", "audit", "list", "--json"), `"client.disconnect"`); n != 4 {
@@ -103,7 +107,7 @@ func TestLimitedAccountAndClients(t *testing.T) {
 	limited := p.withKey(object{"role": "member", "limited": true, "groups": []string{"hall"}})
 	p.dial(p.login("a:"+p.org+":app", limited.key.Key, limited.key.Token))
 
-	eventually(t, "both devices' status", func() bool { return len(p.retainedTopics("iot-2/type/#", 10)) == 2 })
+	require.Eventually(t, 2*server.StartTime, "both devices' status", func() bool { return len(p.retainedTopics("iot-2/type/#", 10)) == 2 })
 	limited.prints(`^TOPIC.*\niot-2/type/pump/id/hall/mon .*\n$`, "retained", "list")
 	limited.refuses("not allowed to receive", "retained", "show", "iot-2/type/pump/id/yard/mon")
 	p.refuses("the server's own", "retained", "delete", "#", "--yes")

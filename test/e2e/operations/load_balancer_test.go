@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/balancer"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -64,7 +65,7 @@ func checkConnectionLimit(t *testing.T, client balancer.Client, limit int) {
 	for _, c := range []balancer.Client{client.Elsewhere(), client.Elsewhere()} {
 		for i := range limit {
 			nc, err := c.ConnectApplication(fmt.Sprint(c.From, "-", i))
-			must(t, err)
+			require.OK(t, err)
 			t.Cleanup(func() { nc.Close() })
 		}
 		if _, err := c.ConnectApplication("excess"); err == nil {
@@ -78,7 +79,7 @@ func checkIdleClientsNeedNoGoroutine(t *testing.T, client balancer.Client) {
 	admin := client.Elsewhere()
 	goroutines := func() int {
 		metrics, err := admin.Request(http.MethodGet, "/metrics", "")
-		must(t, err)
+		require.OK(t, err)
 		match := regexp.MustCompile(`(?m)^go_goroutines (\d+)$`).FindStringSubmatch(metrics)
 		if match == nil {
 			t.Fatalf("no go_goroutines in %.200s", metrics)
@@ -89,10 +90,10 @@ func checkIdleClientsNeedNoGoroutine(t *testing.T, client balancer.Client) {
 	before := goroutines()
 	for i := range clients {
 		nc, err := client.Elsewhere().ConnectApplication(fmt.Sprint("idle", i))
-		must(t, err)
+		require.OK(t, err)
 		t.Cleanup(func() { nc.Close() })
 	}
-	eventually(t, "the clients' goroutines end", func() bool { return goroutines() < before+clients/2 })
+	require.Eventually(t, 2*server.StartTime, "the clients' goroutines end", func() bool { return goroutines() < before+clients/2 })
 }
 
 func checkSignInLimit(t *testing.T, client balancer.Client, api *server.API) {
@@ -102,7 +103,7 @@ func checkSignInLimit(t *testing.T, client balancer.Client, api *server.API) {
 	client.Token = ""
 	signIn := func(c balancer.Client, password string) string {
 		answer, err := c.Request(http.MethodPost, "/api/v1/sign-in/password", fmt.Sprintf(`{"email": "ann@example.com", "password": %q}`, password))
-		must(t, err)
+		require.OK(t, err)
 		return answer
 	}
 	ann, guesser := client.Elsewhere(), client.Elsewhere()
@@ -135,14 +136,14 @@ func TestUntrustedProxyHeader(t *testing.T) {
 					t.Fatalf("HTTPS is answered: %s", answer)
 				}
 			}
-			eventually(t, "a warning for HTTPS", func() bool { return warnings() > 0 })
+			require.Eventually(t, 2*server.StartTime, "a warning for HTTPS", func() bool { return warnings() > 0 })
 			forHTTPS := warnings()
 			for range attempts {
 				if _, err := client.ConnectDevice(); err == nil {
 					t.Fatal("MQTT is served")
 				}
 			}
-			eventually(t, "a warning for MQTT", func() bool { return warnings() > forHTTPS })
+			require.Eventually(t, 2*server.StartTime, "a warning for MQTT", func() bool { return warnings() > forHTTPS })
 			if warnings() >= attempts {
 				t.Errorf("%d warnings for %d connections", warnings(), 2*attempts)
 			}

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
@@ -37,7 +38,7 @@ func startPlant(t *testing.T) plant {
 	var login struct{ Code string }
 	p.api.Call(http.MethodPost, "/me/sign-in-codes", object{"purpose": "cli"}, &login)
 	_, err := p.try(login.Code, "login", "--server", s.ConsoleURL, "--ca", s.CAFile)
-	must(t, err)
+	require.OK(t, err)
 	return p.newOrg("plain")
 }
 
@@ -115,7 +116,7 @@ type peer struct {
 func (p plant) dial(c client.Config, filters ...string) peer {
 	p.t.Helper()
 	conn, err := client.Dial(p.t.Context(), c)
-	must(p.t, err)
+	require.OK(p.t, err)
 	p.t.Cleanup(conn.Abort)
 	x := peer{conn, p.t}
 	for _, filter := range filters {
@@ -133,7 +134,7 @@ func (x peer) subscribes(filter string) bool {
 
 func (x peer) retain(topic, payload string) {
 	x.t.Helper()
-	must(x.t, x.Publish(x.t.Context(), client.Message{Topic: topic, Payload: []byte(payload), QoS: 1, Retain: true}))
+	require.OK(x.t, x.Publish(x.t.Context(), client.Message{Topic: topic, Payload: []byte(payload), QoS: 1, Retain: true}))
 }
 
 func (x peer) next() client.Message {
@@ -141,7 +142,7 @@ func (x peer) next() client.Message {
 	ctx, cancel := context.WithTimeout(x.t.Context(), server.StartTime)
 	defer cancel()
 	m, err := x.Receive(ctx)
-	must(x.t, err)
+	require.OK(x.t, err)
 	return m
 }
 

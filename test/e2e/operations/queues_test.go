@@ -12,8 +12,10 @@ import (
 	"time"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 	"github.com/keepmq/keepmq/test/framework/fixture"
+	"github.com/keepmq/keepmq/test/framework/server"
 )
 
 // abandon leaves a persistent session behind.
@@ -36,13 +38,13 @@ func (p plant) queues() map[string]keepmq.Queue {
 
 func (p plant) awaitPolicy(clientID, policy string) {
 	p.t.Helper()
-	eventually(p.t, "the policy "+policy+" for "+clientID, func() bool { return p.queues()[clientID].Policy == policy })
+	require.Eventually(p.t, 2*server.StartTime, "the policy "+policy+" for "+clientID, func() bool { return p.queues()[clientID].Policy == policy })
 }
 
 // awaitAlert waits for an alert whose subject and summary match a pattern, and returns the pattern's groups.
 func (p plant) awaitAlert(rule, pattern string) (groups []string) {
 	p.t.Helper()
-	eventually(p.t, "the alert "+rule+" with "+pattern, func() bool {
+	require.Eventually(p.t, 2*server.StartTime, "the alert "+rule+" with "+pattern, func() bool {
 		var all keepmq.ListAlert
 		p.call(http.MethodGet, "/alerts", nil, &all)
 		return slices.ContainsFunc(all.Items, func(a keepmq.Alert) bool {
@@ -106,9 +108,9 @@ func TestForgottenSessionStopsNobody(t *testing.T) {
 		meter := p.dial(p.user(object{"name": "meter"}))
 		began := time.Now().Truncate(time.Second)
 		for range 10 {
-			must(p.t, meter.send("hall/kwh"))
+			require.OK(p.t, meter.send("hall/kwh"))
 		}
-		eventually(p.t, "the drops", func() bool { return p.queues()["forgotten"].Dropped == 7 })
+		require.Eventually(p.t, 2*server.StartTime, "the drops", func() bool { return p.queues()["forgotten"].Dropped == 7 })
 		q := p.queues()["forgotten"]
 		if q.Policy != "drop_oldest" || q.FirstDropped.Before(began) || q.LastDropped.Before(q.FirstDropped) {
 			p.t.Errorf("the queue is %+v", q)
@@ -168,13 +170,13 @@ func (p plant) useFullQueue(publisher client.Config, full string) {
 	p.t.Helper()
 	meter := p.dial(publisher)
 	for range 3 {
-		must(p.t, meter.send("hall/kwh"))
+		require.OK(p.t, meter.send("hall/kwh"))
 	}
 	if err := meter.send("hall/kwh"); err == nil || strings.Contains(err.Error(), full) {
 		p.t.Errorf("the publisher is told: %v", err)
 	}
 	named := regexp.MustCompile(`:meter +publish .*queue of a receiver is full.*: user:\S+ as "` + full)
-	eventually(p.t, "the refusal", func() bool { return named.MatchString(p.prints("", "explain", "refusals")) })
+	require.Eventually(p.t, 2*server.StartTime, "the refusal", func() bool { return named.MatchString(p.prints("", "explain", "refusals")) })
 	p.prints(`client.queue +3 +refused +1 +user:\S+:meter +c-meter +user:\S+ as `+full, "limit", "events", "--user", "meter")
 }
 
@@ -192,7 +194,7 @@ func TestOwnQueuePolicyOfKeysAndBridges(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "org.yaml")
 	apply := func(text string) {
 		t.Helper()
-		must(t, os.WriteFile(file, []byte(text), 0o600))
+		require.OK(t, os.WriteFile(file, []byte(text), 0o600))
 		p.prints("", "apply", "-f", file)
 		p.prints("", "diff", "-f", file)
 	}
@@ -207,9 +209,9 @@ func TestOwnQueuePolicyOfKeysAndBridges(t *testing.T) {
 
 	// Neither a short expiry nor a bulk deletion takes what waits for a bridge.
 	p.prints("", "limit", "set", "client.session_expiry=1s")
-	eventually(t, "the end of the API key's session", func() bool { return p.queues()[program].ID == "" })
+	require.Eventually(t, 2*server.StartTime, "the end of the API key's session", func() bool { return p.queues()[program].ID == "" })
 	p.abandon(p.user(object{"name": "ann"}), "clock")
-	eventually(t, "a second has passed", func() bool { return p.queues()["clock"].ID == "" })
+	require.Eventually(t, 2*server.StartTime, "a second has passed", func() bool { return p.queues()["clock"].ID == "" })
 	p.prints("No offline session", "queue", "delete", "--offline-for", "1s", "--yes")
 	p.awaitPolicy(session, "refuse")
 
@@ -237,7 +239,7 @@ func TestDeleteOfflineSessions(t *testing.T) {
 		}
 		p.abandon(bob, "laptop", "#")
 		online := p.dial(persistent(ann, "online"), "#")
-		must(p.t, p.dial(bob).send("news"))
+		require.OK(p.t, p.dial(bob).send("news"))
 		online.gets("news", "1")
 
 		p.refuses("--user is empty", "queue", "delete", "--offline-for", "1s", "--user", "", "--yes")
@@ -256,12 +258,12 @@ func TestDeleteOfflineSessions(t *testing.T) {
 
 		p.prints(`"sessions": 3`, "queue", "delete", "--user", "ann", "--yes", "--json")
 		p.prints(`queue\.delete-offline`, "audit", "list")
-		eventually(p.t, "only two sessions", func() bool { return len(p.queues()) == 2 })
-		eventually(p.t, "the deletion by age", func() bool {
+		require.Eventually(p.t, 2*server.StartTime, "only two sessions", func() bool { return len(p.queues()) == 2 })
+		require.Eventually(p.t, 2*server.StartTime, "the deletion by age", func() bool {
 			return strings.Contains(p.prints("", "queue", "delete", "--offline-for", "1s", "--yes"), "Deleted")
 		})
-		eventually(p.t, "only the connected session", func() bool { return len(p.queues()) == 1 })
-		must(p.t, p.dial(bob).send("more"))
+		require.Eventually(p.t, 2*server.StartTime, "only the connected session", func() bool { return len(p.queues()) == 1 })
+		require.OK(p.t, p.dial(bob).send("more"))
 		online.gets("more", "1")
 	})
 }
@@ -278,12 +280,12 @@ func TestSessionExpiryOfOrganisation(t *testing.T) {
 		owner.prints(`2592000 +31536000 +2592000`, "limit", "set", "client.session_expiry=365d") // the server's maximum holds
 		owner.refuses("not a period", "limit", "set", "client.session_expiry=soon")
 		owner.prints(`client.session_expiry +1 +1 `, "limit", "set", "client.session_expiry=1s")
-		eventually(p.t, "the end of the offline session", func() bool { return p.queues()["offline"].ID == "" })
+		require.Eventually(p.t, 2*server.StartTime, "the end of the offline session", func() bool { return p.queues()["offline"].ID == "" })
 		if !p.queues()["online"].Connected {
 			p.t.Error("the connected session has ended")
 		}
-		must(p.t, online.Close(p.t.Context()))
-		eventually(p.t, "the end of the session that was connected", func() bool { return len(p.queues()) == 0 })
+		require.OK(p.t, online.Close(p.t.Context()))
+		require.Eventually(p.t, 2*server.StartTime, "the end of the session that was connected", func() bool { return len(p.queues()) == 0 })
 
 		p.dial(persistent(ann, "later"))
 		if got := p.clientDetail("later").ExpirySeconds; got != 1 {
@@ -303,7 +305,7 @@ func TestErasedDeviceIsNotNamedAsFullQueue(t *testing.T) {
 	id := "d:" + p.org + ":sensor:sensor-1"
 	p.abandon(p.login(id, "use-token-auth", first.Device.Token), id, "iot-2/cmd/+/fmt/+")
 	app := p.dial(p.login("a:"+p.org+":app", first.Application.Key, first.Application.Token))
-	eventually(t, "a refusal", func() bool { return app.send("iot-2/type/sensor/id/sensor-1/cmd/go/fmt/json") != nil })
+	require.Eventually(t, 2*server.StartTime, "a refusal", func() bool { return app.send("iot-2/type/sensor/id/sensor-1/cmd/go/fmt/json") != nil })
 	views := [][]string{{"explain", "refusals"}, {"limit", "events"}}
 	for _, view := range views {
 		p.prints("application:.*device:.*sensor-1", view...)
@@ -337,13 +339,13 @@ func TestRefusalByTheOrganisationNamesASession(t *testing.T) {
 		p.abandon(p.user(object{"name": "bob"}), "long", "hall/kwh")
 		meter := p.dial(p.user(object{"name": "meter"}))
 		for _, topic := range []string{"hall/kwh", "hall/kwh", "hall/kwh", "hall/kwh", "hall/door"} {
-			must(p.t, meter.send(topic))
+			require.OK(p.t, meter.send(topic))
 		}
 		if meter.send("hall/door") == nil {
 			p.t.Fatal("the limit refuses nothing")
 		}
 		named := regexp.MustCompile(`:meter +publish .*org.queue is 5.*:bob as "long"`)
-		eventually(p.t, "the refusal", func() bool { return named.MatchString(p.prints("", "explain", "refusals")) })
+		require.Eventually(p.t, 2*server.StartTime, "the refusal", func() bool { return named.MatchString(p.prints("", "explain", "refusals")) })
 		p.prints(`^[^\n]*\n[^\n]*org.queue +5 +refused +1 .*:bob as long\n$`, "limit", "events", "--user", "meter")
 	})
 }

@@ -12,8 +12,10 @@ import (
 	"time"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
+	"github.com/keepmq/keepmq/test/framework/server"
 )
 
 // receivers reads all pages of a topic's receivers.
@@ -43,8 +45,8 @@ func (p plant) clientDetail(clientID string) (d keepmq.ClientDetail) {
 // leave disconnects a client with a persistent session, and waits until the server has let go of that.
 func (p plant) leave(x peer, clientID string) {
 	p.t.Helper()
-	must(p.t, x.Close(p.t.Context()))
-	eventually(p.t, "an offline session", func() bool { return !p.clientDetail(clientID).Client.Connected })
+	require.OK(p.t, x.Close(p.t.Context()))
+	require.Eventually(p.t, 2*server.StartTime, "an offline session", func() bool { return !p.clientDetail(clientID).Client.Connected })
 }
 
 func persistent(login client.Config, clientID string) client.Config {
@@ -112,9 +114,9 @@ func TestReceiversMatchDeliveries(t *testing.T) {
 	}
 	for topic := range foretold {
 		foretold[topic] = p.receivers(topic)
-		must(t, sender.send(topic))
+		require.OK(t, sender.send(topic))
 	}
-	must(t, sender.send("end"))
+	require.OK(t, sender.send("end"))
 	got := map[string][]string{} // client ids by topic
 	for _, login := range logins {
 		x, connected := online[login.ClientID]
@@ -176,14 +178,14 @@ func TestClientShow(t *testing.T) {
 	// A shared subscription differs from a plain one (emqx/emqx#18648), and keeps a leading slash (emqx/emqx#8577).
 	ann := p.dial(persistent(p.user(object{"name": "ann"}), odd), "$share/g//a", "/a")
 	_, err := ann.SubscribeID(t.Context(), 7, mqtt.Subscription{Filter: "b/#", QoS: 2, NoLocal: true, RetainAsPublished: true})
-	must(t, err)
+	require.OK(t, err)
 	p.prints(`(?s)MQTT 5.*1h0m0s.*\n/a +1 +g +-\n.*b/# +2 +- +no local, retain as published, identifier 7\n$`, "client", "show", odd)
 	p.prints(`OPTIONS\n/a .*\n$`, "client", "show", odd, "--limit", "1")
 	p.prints("^$", "client", "receivers", "a")
 
 	p.leave(ann, odd)
 	before := time.Now().Add(-time.Second)
-	must(t, bob.send("b/1"))
+	require.OK(t, bob.send("b/1"))
 	if q := p.clientDetail(odd).Queue; q.Waiting != 1 || q.Bytes == 0 || q.Percent != 50 || q.Oldest.Before(before) {
 		t.Errorf("the queue is %+v", q)
 	}
@@ -192,11 +194,11 @@ func TestClientShow(t *testing.T) {
 	p.call(http.MethodPatch, "/users/ann", object{"disabled": true}, nil)
 	p.prints("withheld.*disabled", "client", "receivers", "b/1")
 	p.call(http.MethodPatch, "/users/ann", object{"disabled": false}, nil)
-	must(t, bob.send("b/1"))
-	eventually(t, "the rights of the enabled user", func() bool { return p.receivers("b/1")[0].Outcome == "full" })
+	require.OK(t, bob.send("b/1"))
+	require.Eventually(t, 2*server.StartTime, "the rights of the enabled user", func() bool { return p.receivers("b/1")[0].Outcome == "full" })
 	p.prints("full.*refused to its publisher", "client", "receivers", "b/1")
 	_, err = bob.SubscribeID(t.Context(), 1, mqtt.Subscription{Filter: "b/1", QoS: 1})
-	must(t, err)
+	require.OK(t, err)
 	p.prints("c-bob.*blocked", "client", "receivers", "b/1")
 	if bob.send("b/1") == nil {
 		t.Error("a full queue refuses nothing")
@@ -242,8 +244,8 @@ func TestReceiversOfLimitedAccount(t *testing.T) {
 	watcher := "a:" + p.org + ":watcher"
 	p.dial(p.login(watcher, limited.key.Key, limited.key.Token), command("+"))
 	sender := p.withKey(object{"role": "member"}).key
-	must(t, p.dial(p.login("a:"+p.org+":sender", sender.Key, sender.Token)).send(command("yard")))
-	eventually(t, "a withheld message", func() bool { return p.clientDetail(watcher).Queue.Withheld == 1 })
+	require.OK(t, p.dial(p.login("a:"+p.org+":sender", sender.Key, sender.Token)).send(command("yard")))
+	require.Eventually(t, 2*server.StartTime, "a withheld message", func() bool { return p.clientDetail(watcher).Queue.Withheld == 1 })
 	p.prints("cmd/stop", "client", "show", app, "--principal", "application:"+p.org+":"+limited.key.Key)
 	limited.prints(`"total": 1,`, "client", "receivers", command("hall"), "--json")
 	limited.refuses("may not see", "client", "receivers", command("yard"))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -84,7 +85,7 @@ func TestRetainedCommands(t *testing.T) {
 	watcher.gets("site/2/a", binary)
 	p.prints("Deleted 1 retained message\\.", "retained", "delete", odd, "--yes")
 	_, err := p.try("yes", "retained", "delete", "site/+/a")
-	must(t, err)
+	require.OK(t, err)
 	watcher.gets("site/2/a", "")
 
 	p.server.Kill()
@@ -119,7 +120,7 @@ func TestRetainedInBulk(t *testing.T) {
 	for i := range n {
 		stored.Add(1)
 		m := client.Message{Topic: fmt.Sprintf("site/%06d", i), Payload: []byte("21.5"), QoS: 1, Retain: true}
-		must(t, ann.PublishAsync(t.Context(), m, func(error) { stored.Done() }))
+		require.OK(t, ann.PublishAsync(t.Context(), m, func(error) { stored.Done() }))
 	}
 	stored.Wait()
 	began := time.Now()

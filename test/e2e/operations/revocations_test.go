@@ -26,6 +26,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"github.com/keepmq/keepmq/docs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
@@ -93,9 +94,7 @@ func TestEveryRevokingCommandIsTried(t *testing.T) {
 		known = append(known, commands...)
 	}
 	reference, err := docs.Files.ReadFile("reference/commands.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	for _, m := range regexp.MustCompile(`(?m)^#+ keepmq (.* (?:delete|disable|revoke|rotate|remove|detach))$`).FindAllStringSubmatch(string(reference), -1) {
 		if !slices.ContainsFunc(known, func(line string) bool { return strings.HasPrefix(line+" ", m[1]+" ") }) {
 			t.Errorf("add keepmq %s to revocations, or to untried", m[1])
@@ -167,7 +166,7 @@ func (r *revocation) run(line string, more ...string) {
 func (r *revocation) post(path, body string) {
 	r.T.Helper()
 	var answer any
-	r.Must(r.API.Do(http.MethodPost, r.expand(path), json.RawMessage(r.expand(body)), &answer))
+	require.OK(r.T, r.API.Do(http.MethodPost, r.expand(path), json.RawMessage(r.expand(body)), &answer))
 	r.remember(answer)
 }
 
@@ -194,7 +193,7 @@ func (r *revocation) connects(client, user, password, topic string) func() bool 
 	}
 	return func() bool {
 		c, err := fixture.Dial(r.T.Context(), fmt.Sprint("localhost:", r.Server.MQTTPort), r.TLS, mqtt.V5)
-		r.Must(err)
+		require.OK(r.T, err)
 		defer c.Close()
 		c.Write(p)
 		ack, _ := c.Next().(*mqtt.Connack)
@@ -221,14 +220,14 @@ func (r *revocation) gatewayOfDevice() func() bool {
 
 func (r *revocation) newKey() *ecdsa.PrivateKey {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	r.Must(err)
+	require.OK(r.T, err)
 	return key
 }
 
 // present writes a certificate to NAME.pem, and has later connections show it.
 func (r *revocation) present(name string, der []byte, key *ecdsa.PrivateKey) *tls.Certificate {
 	leaf, err := x509.ParseCertificate(der)
-	r.Must(err)
+	require.OK(r.T, err)
 	cert := &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
 	r.File(name+".pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})))
 	r.values["serial"], r.values["fingerprint"] = fmt.Sprintf("%032x", leaf.SerialNumber), fmt.Sprintf("%x", sha256.Sum256(der))
@@ -244,7 +243,7 @@ func (r *revocation) issue(name string, issuer *tls.Certificate) *tls.Certificat
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour)}
 	issuer = cmp.Or(issuer, &tls.Certificate{Leaf: template, PrivateKey: key})
 	der, err := x509.CreateCertificate(rand.Reader, template, issuer.Leaf, key.Public(), issuer.PrivateKey)
-	r.Must(err)
+	require.OK(r.T, err)
 	return r.present(name, der, key)
 }
 
@@ -252,7 +251,7 @@ func (r *revocation) issue(name string, issuer *tls.Certificate) *tls.Certificat
 func (r *revocation) enrol(device string) bool {
 	key := r.newKey()
 	request, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
-	r.Must(err)
+	require.OK(r.T, err)
 	answer := r.Answer(http.MethodPost, "/.well-known/est/simpleenroll", base64.StdEncoding.EncodeToString(request),
 		"Content-Type", "application/pkcs10", "Authorization", r.basic("pump/"+device+":$token"))
 	body, issued := strings.CutPrefix(answer, "200 ")
@@ -261,15 +260,15 @@ func (r *revocation) enrol(device string) bool {
 		return false
 	}
 	der, err := base64.StdEncoding.DecodeString(body)
-	r.Must(err)
+	require.OK(r.T, err)
 	var envelope struct { // PKCS #7 with only certificates
 		Type   asn1.ObjectIdentifier
 		Signed struct{ Version, Digests, Content, Certificates asn1.RawValue } `asn1:"explicit,tag:0"`
 	}
 	_, err = asn1.Unmarshal(der, &envelope)
-	r.Must(err)
+	require.OK(r.T, err)
 	chain, err := x509.ParseCertificates(envelope.Signed.Certificates.Bytes)
-	r.Must(err)
+	require.OK(r.T, err)
 	r.present("client", chain[0].Raw, key)
 	return true
 }
@@ -307,15 +306,15 @@ func (r *revocation) password() func() bool {
 func (r *revocation) webToken() func() bool {
 	key := r.newKey()
 	keys, err := json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: key.Public(), KeyID: "1"}}})
-	r.Must(err)
+	require.OK(r.T, err)
 	r.run("issuer create idp --iss https://$org.example --aud mq --alg ES256 --unregistered",
 		"--rule", "allow write t", "--jwks", r.File("keys.json", string(keys)))
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: jose.JSONWebKey{Key: key, KeyID: "1"}}, nil)
-	r.Must(err)
+	require.OK(r.T, err)
 	signed, err := signer.Sign(fmt.Appendf(nil, `{"iss": "https://%s.example", "aud": "mq", "sub": "ann", "exp": %d}`, r.Org, time.Now().Unix()+600))
-	r.Must(err)
+	require.OK(r.T, err)
 	token, err := signed.CompactSerialize()
-	r.Must(err)
+	require.OK(r.T, err)
 	return r.connects("ann", "$org/ann", token, "")
 }
 

@@ -4,7 +4,9 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
+	"github.com/keepmq/keepmq/test/framework/server"
 )
 
 // useCommands queues a command in identity's process, and has it delivered and answered through the broker's.
@@ -16,6 +18,6 @@ func (s *separate) useCommands() {
 	p.prints("queued", "command", "send", "p7", "stop")
 	device := p.dial(p.user(object{"name": "p7"}), "cmd/p7/+")
 	device.gets("cmd/p7/stop", "{}")
-	must(s.t, device.Publish(s.t.Context(), client.Message{Topic: "reply/p7", Payload: []byte("stopped"), QoS: 1}))
-	eventually(s.t, "the reply", func() bool { return strings.Contains(p.prints("", "command", "list", "p7"), "succeeded") })
+	require.OK(s.t, device.Publish(s.t.Context(), client.Message{Topic: "reply/p7", Payload: []byte("stopped"), QoS: 1}))
+	require.Eventually(s.t, 2*server.StartTime, "the reply", func() bool { return strings.Contains(p.prints("", "command", "list", "p7"), "succeeded") })
 }

@@ -4,7 +4,9 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
+	"github.com/keepmq/keepmq/test/framework/server"
 )
 
 // useEventSchemas sets schemas for a type with its own topics and for the first device's. The broker's
@@ -17,25 +19,25 @@ func (s *separate) useEventSchemas() {
 	send := func(topic, payload string) error {
 		return bob.Publish(s.t.Context(), client.Message{Topic: topic, Payload: []byte(payload), QoS: 1})
 	}
-	must(s.t, send("site/m1/data", "{}"))
+	require.OK(s.t, send("site/m1/data", "{}"))
 	p.call(http.MethodPut, "/types/meter/schema", object{"schema": needsN, "on_invalid": "refuse"}, nil)
-	eventually(s.t, "a refusal", func() bool { return send("site/m1/data", "{}") != nil })
-	must(s.t, send("site/m1/data", `{"n": 1}`))
-	eventually(s.t, "the reason", func() bool { return strings.Contains(p.prints("", "explain", "refusals"), "it lacks n") })
+	require.Eventually(s.t, 2*server.StartTime, "a refusal", func() bool { return send("site/m1/data", "{}") != nil })
+	require.OK(s.t, send("site/m1/data", `{"n": 1}`))
+	require.Eventually(s.t, 2*server.StartTime, "the reason", func() bool { return strings.Contains(p.prints("", "explain", "refusals"), "it lacks n") })
 	p.prints(`(?s)Invalid events: +refused\n.*"required"`, "type", "schema", "show", "meter")
 
 	// It checks what the type's decoder makes of a payload.
 	p.prints("Layout", "type", "decoder", "set", "meter", "--layout", "n:u8")
-	eventually(s.t, "a decoded event", func() bool { return send("site/m1/data", "\x01") == nil })
+	require.Eventually(s.t, 2*server.StartTime, "a decoded event", func() bool { return send("site/m1/data", "\x01") == nil })
 	p.prints("no longer decoded", "type", "decoder", "delete", "meter", "--yes")
-	eventually(s.t, "the end of decoding", func() bool { return send("site/m1/data", "\x01") != nil })
+	require.Eventually(s.t, 2*server.StartTime, "the end of decoding", func() bool { return send("site/m1/data", "\x01") != nil })
 
 	// The schema follows the type's topics.
 	p.prints("hall", "type", "set", "meter", "--events", "hall/{device}")
-	eventually(s.t, "the new topics", func() bool { return send("hall/m1", "{}") != nil })
-	must(s.t, send("site/m1/data", "{}"))
+	require.Eventually(s.t, 2*server.StartTime, "the new topics", func() bool { return send("hall/m1", "{}") != nil })
+	require.OK(s.t, send("site/m1/data", "{}"))
 	p.prints("no longer checked", "type", "schema", "delete", "meter", "--yes")
-	eventually(s.t, "the end of the checks", func() bool { return send("hall/m1", "{}") == nil })
+	require.Eventually(s.t, 2*server.StartTime, "the end of the checks", func() bool { return send("hall/m1", "{}") == nil })
 
 	schema := object{"schema": needsN, "on_invalid": "refuse", "events": []string{"checked"}}
 	s.api.Call(http.MethodPut, s.firstSchema(), schema, nil)
@@ -48,7 +50,7 @@ func (s *separate) firstSchema() string {
 // refusesInvalidEvent checks that the schema of the first device's type is in force.
 func (s *separate) refusesInvalidEvent() {
 	d := s.first.Device
-	eventually(s.t, "a refused event", func() bool {
+	require.Eventually(s.t, 2*server.StartTime, "a refused event", func() bool {
 		err := publish(s.server, "d:"+s.first.Org+":"+d.Type+":"+d.ID, "use-token-auth", d.Token, "iot-2/evt/checked/fmt/json", "{}")
 		return err != nil && strings.Contains(s.do("explain", "refusals", "--org", s.first.Org), "it lacks n")
 	})

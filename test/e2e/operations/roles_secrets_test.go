@@ -16,6 +16,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -44,46 +45,46 @@ func (s *separate) needles(t *testing.T, password, session string) []needle {
 				Key []struct{ KeyData struct{ Value []byte } }
 			}
 		}
-		must(t, json.Unmarshal(read(t, s.dir(name)+"/master.key"), &file))
+		require.OK(t, json.Unmarshal(read(t, s.dir(name)+"/master.key"), &file))
 		key := file.Keyset.Key[0].KeyData.Value
 		all = append(all, needle{name + "'s master key", append(text(base64.StdEncoding.EncodeToString(key)), key[len(key)-32:]), name, ""})
 	}
 	people, err := sql.Open("sqlite", "file:"+s.dir("identity")+"/keepmq.db?mode=ro")
-	must(t, err)
+	require.OK(t, err)
 	defer people.Close()
 	var hash string
-	must(t, people.QueryRow(`SELECT password FROM person WHERE password <> ''`).Scan(&hash))
+	require.OK(t, people.QueryRow(`SELECT password FROM person WHERE password <> ''`).Scan(&hash))
 	return append(append(all, needle{"the password's hash", text(hash), "identity", ""}), s.signingKeys(t)...)
 }
 
 func (s *separate) signingKeys(t *testing.T) (all []needle) {
 	ctx := store.ForAll(t.Context())
 	db, err := sqlite.Open(ctx, s.dir("ca")+"/keepmq.db")
-	must(t, err)
+	require.OK(t, err)
 	defer db.Close()
 	ring, err := keyring.Open(ctx, s.dir("ca"), db)
-	must(t, err)
+	require.OK(t, err)
 	sealer, err := ring.Sealer(ctx, auth.OrgID(s.first.Org))
-	must(t, err)
+	require.OK(t, err)
 	for _, from := range []string{"ca_authority WHERE role = 'root'", "ca_authority WHERE role <> 'root'", "ca_org_authority"} {
 		var purpose string
 		var sealed []byte
-		must(t, db.View(ctx, func(tx *store.Tx) error {
+		require.OK(t, db.View(ctx, func(tx *store.Tx) error {
 			return tx.QueryRowContext(ctx, `SELECT 'certificate key ' || serial, sealed_key FROM `+from).Scan(&purpose, &sealed)
 		}))
 		der := sealed
 		if from == "ca_org_authority" {
 			der, err = sealer.Open(nil, der, []byte(purpose))
-			must(t, err)
+			require.OK(t, err)
 		}
 		if keyring.Sealed(der) {
 			der, err = ring.Open(purpose, der)
-			must(t, err)
+			require.OK(t, err)
 		}
 		key, err := x509.ParsePKCS8PrivateKey(der)
-		must(t, err)
+		require.OK(t, err)
 		scalar, err := key.(*ecdsa.PrivateKey).Bytes()
-		must(t, err)
+		require.OK(t, err)
 		reversed := slices.Clone(scalar) // as a big.Int holds it
 		slices.Reverse(reversed)
 		plain := needle{"the key of " + from, [][]byte{scalar, reversed}, "", "ca"}

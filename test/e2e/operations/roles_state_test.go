@@ -3,6 +3,7 @@ package operations
 import (
 	"net/http"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 )
 
@@ -14,6 +15,6 @@ func (s *separate) useState() {
 	p.prints("lagging", "state", "set", "p7", "interval=30")
 	device := p.dial(p.user(object{"name": "p7"}), "state/p7/delta")
 	device.gets("state/p7/delta", `{"version":1,"state":{"interval":30}}`)
-	must(s.t, device.Publish(s.t.Context(), client.Message{Topic: "state/p7/reported", Payload: []byte(`{"interval":30}`), QoS: 1}))
+	require.OK(s.t, device.Publish(s.t.Context(), client.Message{Topic: "state/p7/reported", Payload: []byte(`{"interval":30}`), QoS: 1}))
 	p.prints("caught up", "state", "show", "p7")
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt/jwttest"
@@ -63,7 +64,7 @@ func (s *separate) dir(name string) string { return filepath.Join(s.root, name) 
 
 func (s *separate) start(name string) {
 	process, err := server.TryProgram(s.t, s.program, s.dir(name), s.args[name]...)
-	must(s.t, err)
+	require.OK(s.t, err)
 	s.processes[name] = process
 }
 
@@ -78,7 +79,7 @@ func (s *separate) cli(args ...string) (string, error) {
 func (s *separate) do(args ...string) string {
 	s.t.Helper()
 	out, err := s.cli(args...)
-	must(s.t, err)
+	require.OK(s.t, err)
 	return out
 }
 
@@ -86,7 +87,7 @@ func (s *separate) do(args ...string) string {
 func (s *separate) send(value int) {
 	s.t.Helper()
 	d := s.first.Device
-	eventually(s.t, "a publish", func() bool {
+	require.Eventually(s.t, 2*server.StartTime, "a publish", func() bool {
 		clientID := "d:" + s.first.Org + ":" + d.Type + ":" + d.ID
 		return publish(s.server, clientID, "use-token-auth", d.Token, "iot-2/evt/e/fmt/json", fmt.Sprintf(`{"n":%d.125}`, value)) == nil
 	})
@@ -95,7 +96,7 @@ func (s *separate) send(value int) {
 // recorded waits until the history has the readings 1 to n, once each.
 func (s *separate) recorded(n int) {
 	s.t.Helper()
-	eventually(s.t, fmt.Sprint(n, " readings"), func() bool {
+	require.Eventually(s.t, 2*server.StartTime, fmt.Sprint(n, " readings"), func() bool {
 		out, _ := s.cli("history", "export", s.first.Device.ID, "--format", "csv")
 		for i := range n {
 			if !strings.Contains(out, fmt.Sprintf(",%d.125", i+1)) {
@@ -187,11 +188,11 @@ func TestSeparateRoles(t *testing.T) {
 func (s *separate) useCertificates() {
 	s.api.Call(http.MethodPost, "/orgs/"+s.first.Org+"/types", map[string]string{"id": "meter"}, nil)
 	m := s.meter("one")
-	must(s.t, s.enrol(m))
-	must(s.t, s.connects(m))
+	require.OK(s.t, s.enrol(m))
+	require.OK(s.t, s.connects(m))
 	out, err := exec.Command("mosquitto_pub", "--cafile", s.first.CAFile, "-h", "localhost", "-p", fmt.Sprint(s.first.HTTPSPort), "--tls-alpn", "mqtt",
 		"--cert", m.cert, "--key", m.key, "-i", "d:"+s.first.Org+":meter:one", "-q", "1", "-t", "iot-2/evt/e/fmt/json", "-m", "{}").CombinedOutput()
-	must(s.t, errs.While(string(out), err))
+	require.OK(s.t, errs.While(string(out), err))
 	if status := s.renew(m); status != http.StatusOK {
 		s.t.Errorf("renewal: status %d", status)
 	}
@@ -211,12 +212,12 @@ func (s *separate) useNames() func() {
 		out, err := cmd.CombinedOutput()
 		return errs.While(string(out), err)
 	}
-	must(s.t, sh(`new="openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+	require.OK(s.t, sh(`new="openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
 		$new -subj /CN=root -keyout root.key -out root.crt
 		$new -subj /CN=line -keyout line.key -out line.crt -CA root.crt -CAkey root.key
 		$new -subj '/CN=sensor\/1' -keyout leaf.key -out leaf.crt -CA line.crt -CAkey line.key -addext basicConstraints=CA:FALSE
 		cat line.crt >> leaf.crt`))
-	must(s.t, json.Unmarshal([]byte(s.do("authority", "create", "root.crt", "--identity", "common-name", "--org", org.ID, "--json")), &authority))
+	require.OK(s.t, json.Unmarshal([]byte(s.do("authority", "create", "root.crt", "--identity", "common-name", "--org", org.ID, "--json")), &authority))
 	s.do("authority", "vouch", authority.ID, "--org", org.ID)
 	idp := jwttest.New(s.t)
 	s.api.Call(http.MethodPost, "/orgs/"+org.ID+"/issuers", map[string]any{"name": "idp", "issuer": idp.URL, "audience": jwttest.Audience,
@@ -224,9 +225,9 @@ func (s *separate) useNames() func() {
 	idp.AddKey("k2")
 	return func() {
 		pub := fmt.Sprintf("mosquitto_pub --cafile %s -h localhost -p %d -q 1 -t x -n ", s.first.CAFile, s.first.MQTTPort)
-		must(s.t, sh(pub+"-u sensor/1 -P "+user.Password))
-		must(s.t, sh(pub+"--cert leaf.crt --key leaf.key"))
-		must(s.t, sh(pub+"-u jwt -P "+idp.Token("sensor/1", map[string]any{"topics": "x"})))
+		require.OK(s.t, sh(pub+"-u sensor/1 -P "+user.Password))
+		require.OK(s.t, sh(pub+"--cert leaf.crt --key leaf.key"))
+		require.OK(s.t, sh(pub+"-u jwt -P "+idp.Token("sensor/1", map[string]any{"topics": "x"})))
 	}
 }
 
@@ -237,10 +238,10 @@ func (s *separate) useBrowser() string {
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	defer browser.CloseIdleConnections()
 	asset, err := browser.Get(s.first.ConsoleURL + "assets/page.js")
-	must(t, err)
+	require.OK(t, err)
 	asset.Body.Close()
 	answer, err := browser.PostForm(s.first.ConsoleURL+"sign-in", url.Values{"email": {"ann@example.com"}, "password": {s.password}})
-	must(t, err)
+	require.OK(t, err)
 	answer.Body.Close()
 	if asset.StatusCode != http.StatusOK || answer.ProtoMajor != 2 || len(answer.Cookies()) == 0 {
 		t.Fatalf("asset: %s; sign-in: %s over %s", asset.Status, answer.Status, answer.Proto)
@@ -248,11 +249,11 @@ func (s *separate) useBrowser() string {
 	cookie := answer.Cookies()[0]
 	ws, _, err := websocket.Dial(ctx, s.first.ConsoleURL+"live/mqtt", &websocket.DialOptions{HTTPClient: browser, Subprotocols: []string{"mqtt"},
 		HTTPHeader: http.Header{"Cookie": {cookie.Name + "=" + cookie.Value}}})
-	must(t, err)
+	require.OK(t, err)
 	t.Cleanup(func() { _ = ws.CloseNow() })
 	connect := mqtt.Connect{Version: mqtt.V311, ClientID: "a:" + s.first.Org + ":browser", CleanStart: true,
 		Username: mqtt.Some(s.first.Application.Key), Password: mqtt.Credential(s.first.Application.Token)}
-	must(t, ws.Write(ctx, websocket.MessageBinary, connect.Append(nil, mqtt.V311)))
+	require.OK(t, ws.Write(ctx, websocket.MessageBinary, connect.Append(nil, mqtt.V311)))
 	if _, connack, err := ws.Read(ctx); string(connack) != "\x20\x02\x00\x00" {
 		t.Errorf("CONNACK %x: %v", connack, err)
 	}
@@ -271,7 +272,7 @@ func (s *separate) joinAndSplit() {
 		t.Fatalf("a whole server must not start without its stores: %v", err)
 	}
 	for name, dir := range stores {
-		must(t, os.Rename(s.dir(name)+dir, s.dir("identity")+dir))
+		require.OK(t, os.Rename(s.dir(name)+dir, s.dir("identity")+dir))
 	}
 	whole := server.Start(t, s.dir("identity"), "--roles", "server", "--mqtt", fmt.Sprint("127.0.0.1:", s.first.MQTTPort),
 		"--https", fmt.Sprint("127.0.0.1:", s.first.HTTPSPort))
@@ -282,7 +283,7 @@ func (s *separate) joinAndSplit() {
 		t.Fatalf("identity must not start beside the stores of other roles: %v", err)
 	}
 	for name, dir := range stores {
-		must(t, os.Rename(s.dir("identity")+dir, s.dir(name)+dir))
+		require.OK(t, os.Rename(s.dir("identity")+dir, s.dir(name)+dir))
 		s.start(name)
 	}
 	s.start("console")
@@ -294,7 +295,7 @@ func (s *separate) joinAndSplit() {
 		t.Error("damage was reported, but there is none")
 	}
 	s.processes["history"].Kill()
-	must(t, os.RemoveAll(s.dir("history")))
+	require.OK(t, os.RemoveAll(s.dir("history")))
 	s.start("history")
-	eventually(t, "a report of the lost volume", damaged)
+	require.Eventually(t, 2*server.StartTime, "a report of the lost volume", damaged)
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
 
@@ -22,7 +23,7 @@ func TestSecurityTxt(t *testing.T) {
 	answer := d.Request(http.MethodGet, "/.well-known/security.txt", "")
 	defer answer.Body.Close()
 	text, err := io.ReadAll(answer.Body)
-	d.Must(err)
+	require.OK(t, err)
 	want := regexp.MustCompile(`^Contact: mailto:security@example.com\nContact: tel:\+1-201-555-0123\nPolicy: https://example.com/p\nExpires: (\S+)\n$`)
 	match := want.FindSubmatch(text)
 	if match == nil || answer.Header.Get("Content-Type") != "text/plain; charset=utf-8" {

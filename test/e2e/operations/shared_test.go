@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -16,7 +17,7 @@ const jobsFilter = "$share/workers/jobs/#"
 func (x peer) sendJobs(count int) {
 	x.t.Helper()
 	for i := range count {
-		must(x.t, x.send(fmt.Sprint("jobs/", i)))
+		require.OK(x.t, x.send(fmt.Sprint("jobs/", i)))
 	}
 }
 
@@ -36,7 +37,7 @@ func (x peer) getsJobs(count int) {
 // getsNoMore checks that nothing is on its way to a subscriber of "end".
 func (x peer) getsNoMore() {
 	x.t.Helper()
-	must(x.t, x.send("end"))
+	require.OK(x.t, x.send("end"))
 	x.gets("end", "1")
 }
 
@@ -55,7 +56,7 @@ func TestJobsOutliveTheirWorker(t *testing.T) {
 		}
 		endings["withdrawn"] = func(name string, worker peer) {
 			p.prints("", "user", "set", name, "--rule", "allow read other/#")
-			eventually(p.t, "the end of the subscription", func() bool { return len(p.clientDetail(name).Subscriptions) == 0 })
+			require.Eventually(p.t, 2*server.StartTime, "the end of the subscription", func() bool { return len(p.clientDetail(name).Subscriptions) == 0 })
 			worker.Abort()
 		}
 		for how, end := range endings {
@@ -68,7 +69,7 @@ func TestJobsOutliveTheirWorker(t *testing.T) {
 				}
 				frozen := p.dial(login, jobsFilter)
 				boss.sendJobs(12)
-				eventually(p.t, "jobs for "+name, func() bool { return p.clientDetail(name).Queue.InFlight > 0 })
+				require.Eventually(p.t, 2*server.StartTime, "jobs for "+name, func() bool { return p.clientDetail(name).Queue.InFlight > 0 })
 				end(name, frozen)
 				healthy.getsJobs(12)
 				healthy.getsNoMore()
@@ -86,7 +87,7 @@ func TestJobsLeaveAFormerWorker(t *testing.T) {
 		p.dial(p.user(object{"name": "boss"})).sendJobs(30)
 		healthy := p.dial(p.user(object{"name": "healthy"}), jobsFilter, "end")
 		p.prints("", "user", "set", "former", "--rule", "allow read other/#")
-		eventually(p.t, "the end of the subscription", func() bool { return len(p.clientDetail("former").Subscriptions) == 0 })
+		require.Eventually(p.t, 2*server.StartTime, "the end of the subscription", func() bool { return len(p.clientDetail("former").Subscriptions) == 0 })
 		p.dial(login)
 		healthy.getsJobs(30)
 		healthy.getsNoMore()
@@ -125,9 +126,9 @@ func TestOfflineQueueFollowsRights(t *testing.T) {
 		// A change reaches an offline session in the background.
 		becomes := func(what string, queues bool) {
 			p.t.Helper()
-			eventually(p.t, what, func() bool {
+			require.Eventually(p.t, 2*server.StartTime, what, func() bool {
 				before := queued()
-				must(p.t, meter.send("hall/kwh"))
+				require.OK(p.t, meter.send("hall/kwh"))
 				return queued() > before == queues
 			})
 		}
@@ -168,7 +169,7 @@ func TestRetainedMessagesOutnumberTheQueue(t *testing.T) {
 			publisher.retain(fmt.Sprint("room", i, "/state"), "ON")
 		}
 		reader := p.dial(persistent(login, "panel"), "end", "+/state")
-		must(p.t, publisher.Publish(p.t.Context(), client.Message{Topic: "live/state", Payload: []byte("1"), QoS: 1}))
+		require.OK(p.t, publisher.Publish(p.t.Context(), client.Message{Topic: "live/state", Payload: []byte("1"), QoS: 1}))
 		reader.getsJobs(201)
 		reader.getsNoMore()
 	})

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
 
@@ -24,8 +25,8 @@ func (p plant) simulate(flags ...string) (plant, *exec.Cmd) {
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	stdout, err := cmd.StdoutPipe()
-	must(p.t, err)
-	must(p.t, cmd.Start())
+	require.OK(p.t, err)
+	require.OK(p.t, cmd.Start())
 	var started struct{ Org, Dashboard string }
 	if err := json.NewDecoder(stdout).Decode(&started); err != nil {
 		p.t.Fatalf("keepmq simulate ended with %v: %s", cmd.Wait(), stderr.String())
@@ -52,16 +53,16 @@ func (p plant) online() int {
 
 func (p plant) checkSimulatedFleet() {
 	t := p.t
-	eventually(t, "all but three devices are online", func() bool { return p.online() == 37 })
+	require.Eventually(t, 2*server.StartTime, "all but three devices are online", func() bool { return p.online() == 37 })
 	var alarms keepmq.ListAlarm
-	eventually(t, "an alarm", func() bool {
+	require.Eventually(t, 2*server.StartTime, "an alarm", func() bool {
 		p.call(http.MethodGet, "/alarms", nil, &alarms)
 		return len(alarms.Items) > 0
 	})
 	if len(alarms.Items) != 1 || alarms.Items[0].Device != "coldroom:cold-7" {
 		t.Errorf("the alarms are %+v", alarms.Items)
 	}
-	eventually(t, "a refusal", func() bool {
+	require.Eventually(t, 2*server.StartTime, "a refusal", func() bool {
 		out, _ := p.try("", "explain", "refusals", "cold-12")
 		return strings.Contains(out, "token")
 	})
@@ -72,7 +73,7 @@ func (p plant) checkSimulatedFleet() {
 	started := time.Now()
 	p.call(http.MethodPut, "/devices/truck/truck-1/location", keepmq.Place{Latitude: 1, Longitude: 1, Measured: started.Add(-time.Hour)}, nil)
 	p.prints(`disconnected|Disconnected`, "client", "disconnect", "d:"+p.org+":truck:truck-1")
-	eventually(t, "the truck is back, and reports its position", func() bool {
+	require.Eventually(t, 2*server.StartTime, "the truck is back, and reports its position", func() bool {
 		p.call(http.MethodGet, "/devices/truck/truck-1/location", nil, &position)
 		return position.Latitude > 47
 	})
@@ -101,7 +102,7 @@ func TestSimulate(t *testing.T) {
 	killed.checkSimulatedFleet()
 	p.refuses("already running", "simulate")
 	p.withKey(object{"role": "manager"}).refuses("only an administrator", "simulate")
-	must(t, cmd.Process.Kill())
+	require.OK(t, cmd.Process.Kill())
 	_ = cmd.Wait() // it was killed
 
 	// What somebody has added keeps the organisation.
@@ -109,10 +110,10 @@ func TestSimulate(t *testing.T) {
 	p.prints(``, "simulate", "--remove")
 	killed.call(http.MethodDelete, "/devices/meter/mine", nil, nil)
 
-	eventually(t, "the killed fleet is offline", func() bool { return killed.online() == 0 })
+	require.Eventually(t, 2*server.StartTime, "the killed fleet is offline", func() bool { return killed.online() == 0 })
 	_, cmd = p.simulate()
-	must(t, cmd.Process.Signal(os.Interrupt))
-	must(t, cmd.Wait())
+	require.OK(t, cmd.Process.Signal(os.Interrupt))
+	require.OK(t, cmd.Wait())
 	if left := p.orgIDs(); !slices.Equal(left, others) {
 		t.Errorf("the organisations are %q, want %q", left, others)
 	}
@@ -132,18 +133,18 @@ func TestSimulatedMeters(t *testing.T) {
 	p.refuses("follow from its condition", "group", "add", "north", "meter:m-0000001")
 	p.refuses("no device has metadata", "job", "create", "disable", "--where", `metadata.regoin != "west"`)
 	p.refuses("empty", "command", "send", "--type", "meter", "--where", "", "reboot")
-	eventually(t, "a meter of each gateway is too warm", func() bool {
+	require.Eventually(t, 2*server.StartTime, "a meter of each gateway is too warm", func() bool {
 		var counts keepmq.DeviceCounts
 		p.call(http.MethodGet, "/device-counts", nil, &counts)
 		return counts.InAlarm == 2
 	})
-	eventually(t, "they are the warmest, and have been seen", func() bool {
+	require.Eventually(t, 2*server.StartTime, "they are the warmest, and have been seen", func() bool {
 		var top keepmq.ListDevice
 		p.call(http.MethodGet, "/devices?sort=-channel:celsius&limit=2", nil, &top)
 		return top.Items[0].ID == "m-0000007" && top.Items[1].ID == "m-0001007" && !top.Items[1].LastSeen.IsZero()
 	})
 	p.prints(`m-0001007`, "alarm", "list", "--rule", "Too warm")
-	must(t, cmd.Process.Signal(os.Interrupt))
-	must(t, cmd.Wait())
+	require.OK(t, cmd.Process.Signal(os.Interrupt))
+	require.OK(t, cmd.Wait())
 	admin.prints(`no simulated fleet`, "simulate", "--remove")
 }

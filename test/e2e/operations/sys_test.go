@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 )
@@ -45,7 +46,7 @@ func TestSysTopics(t *testing.T) {
 	other := p.newOrg("plain")
 	other.dial(other.user(object{"name": "eve"}), "#").retain("theirs", "1")
 	stranger, err := new(net.Dialer).DialContext(t.Context(), "tcp", fmt.Sprint("localhost:", p.server.MQTTPort)) // it is no client yet
-	must(t, err)
+	require.OK(t, err)
 	defer stranger.Close()
 
 	// One user comes from Mosquitto's files.
@@ -55,9 +56,9 @@ func TestSysTopics(t *testing.T) {
 		"acl":            "user exporter\ntopic readwrite $SYS/#\n",
 		"mosquitto.conf": "password_file " + filepath.Join(dir, "passwd") + "\nacl_file " + filepath.Join(dir, "acl") + "\n",
 	} {
-		must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+		require.OK(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
-	must(t, exec.CommandContext(t.Context(), "mosquitto_passwd", "-U", filepath.Join(dir, "passwd")).Run())
+	require.OK(t, exec.CommandContext(t.Context(), "mosquitto_passwd", "-U", filepath.Join(dir, "passwd")).Run())
 	p.prints("exporter", "import", "mosquitto", filepath.Join(dir, "mosquitto.conf"))
 	login := p.login("exporter", p.org+"/exporter", "exporter-password")
 	login.SessionExpiry = time.Hour
@@ -84,17 +85,17 @@ func TestSysTopics(t *testing.T) {
 	if err := exporter.Publish(t.Context(), forged); err == nil {
 		t.Error("a client has published a figure")
 	}
-	must(t, exporter.Publish(t.Context(), client.Message{Topic: "$SYS/broker/connection/site/state", Payload: []byte("1"), QoS: 1}))
+	require.OK(t, exporter.Publish(t.Context(), client.Message{Topic: "$SYS/broker/connection/site/state", Payload: []byte("1"), QoS: 1}))
 	exporter.gets("$SYS/broker/connection/site/state", "1")
 
 	app := p.dial(p.login("a:"+p.org+":app", limited.key.Key, limited.key.Token))
 	if app.subscribes("$SYS/#") {
 		t.Error("a limited API key may subscribe to $SYS")
 	}
-	must(t, app.Close(t.Context()))
+	require.OK(t, app.Close(t.Context()))
 	ann.retain("b", "1")
 	ann.gets("b", "1") // and nothing from $SYS before it
-	must(t, ann.Close(t.Context()))
+	require.OK(t, ann.Close(t.Context()))
 
 	// The next round has only changes, and does not count the messages of $SYS itself.
 	checkSys(t, exporter.readSys("uptime"), map[string]string{

@@ -14,6 +14,7 @@ import (
 	"github.com/theupdateframework/go-tuf/v2/metadata/updater"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -34,20 +35,20 @@ func (x tufDevice) RoundTrip(r *http.Request) (*http.Response, error) {
 func newTUFDevice(d *fixture.Installation, token string) tufDevice {
 	d.T.Helper()
 	x := tufDevice{d.T.TempDir(), token, &http.Transport{TLSClientConfig: d.Server.TLS(), DisableKeepAlives: true}}
-	d.Must(os.WriteFile(filepath.Join(x.dir, "root.json"), []byte(d.Read("keepmq/artifacts/"+d.Org+".root.json")), 0o600))
-	d.Must(x.refresh(d))
+	require.OK(d.T, os.WriteFile(filepath.Join(x.dir, "root.json"), []byte(d.Read("keepmq/artifacts/"+d.Org+".root.json")), 0o600))
+	require.OK(d.T, x.refresh(d))
 	return x
 }
 
 func (x tufDevice) refresh(d *fixture.Installation) error {
 	root, err := os.ReadFile(filepath.Join(x.dir, "root.json"))
-	d.Must(err)
+	require.OK(d.T, err)
 	c, err := config.New(fmt.Sprintf("https://localhost:%d/ota/%s/tuf", d.Server.HTTPSPort, d.Org), root)
-	d.Must(err)
+	require.OK(d.T, err)
 	c.LocalMetadataDir, c.LocalTargetsDir = x.dir, x.dir
-	d.Must(c.SetDefaultFetcherHTTPClient(&http.Client{Transport: x}))
+	require.OK(d.T, c.SetDefaultFetcherHTTPClient(&http.Client{Transport: x}))
 	u, err := updater.New(c)
-	d.Must(err)
+	require.OK(d.T, err)
 	return u.Refresh()
 }
 
@@ -56,7 +57,7 @@ func backedUp(d *fixture.Installation, place string) string {
 	d.T.Helper()
 	d.Typed("backup create --to "+place, "Last backup")
 	frozen := d.T.TempDir()
-	d.Must(os.CopyFS(frozen, os.DirFS(place)))
+	require.OK(d.T, os.CopyFS(frozen, os.DirFS(place)))
 	return frozen
 }
 
@@ -86,7 +87,7 @@ func TestTUFDevicesAfterARestore(t *testing.T) {
 		for _, x := range devices {
 			original := x.dir
 			x.dir = t.TempDir()
-			d.Must(os.CopyFS(x.dir, os.DirFS(original)))
+			require.OK(t, os.CopyFS(x.dir, os.DirFS(original)))
 			got = append(got, x.refresh(r) == nil)
 		}
 		if fmt.Sprint(got) != want {
@@ -120,15 +121,15 @@ func TestTUFDevicesAfterARestore(t *testing.T) {
 	follow(r, "[true true false]")
 	misled := devices[0]
 	misled.dir = t.TempDir()
-	d.Must(os.CopyFS(misled.dir, os.DirFS(devices[0].dir)))
-	d.Must(misled.refresh(r))
+	require.OK(t, os.CopyFS(misled.dir, os.DirFS(devices[0].dir)))
+	require.OK(t, misled.refresh(r))
 	r.Typed("artifact root delete --yes", "")
 	r.Typed("artifact root renew --signatures "+signatures+" "+newKey+" "+oldKey, "is in use")
 	follow(r, all)
 	if misled.refresh(r) != nil { // it has followed the mistake, and is ahead now
 		r.Typed("artifact root renew "+newKey+" "+oldKey, "is in use")
 	}
-	d.Must(misled.refresh(r))
+	require.OK(t, misled.refresh(r))
 	r.Server.Stop()
 
 	// The backup has no root at all. A push must not make another one.

@@ -16,6 +16,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
 
@@ -41,7 +42,7 @@ func killDuringPush(d *fixture.Installation, image string) {
 	partial := func() bool { return len(fixture.Glob(d.Dir, "artifacts/incoming/*")) > 0 }
 	d.Await("the upload has begun", partial)
 	d.Server.Kill()
-	d.Must(w.Close())
+	require.OK(d.T, w.Close())
 	pushing.Wait()
 	d.Start()
 	d.Typed("artifact show half", "not found")
@@ -128,13 +129,13 @@ func TestArtifactDownloads(t *testing.T) {
 		t.Errorf("a truncated push: %s", got)
 	}
 	stored, err := os.ReadFile(d.Blobs()[0])
-	d.Must(err)
+	require.OK(t, err)
 	if bytes.Contains(stored, []byte(image[:32])) {
 		t.Error("the file is stored in the clear")
 	}
 	stored[90_000]++
 	for want, damaged := range map[string][]byte{"cut": stored, "409.*damaged": stored[:80_000]} {
-		d.Must(os.WriteFile(d.Blobs()[0], damaged, 0o600))
+		require.OK(t, os.WriteFile(d.Blobs()[0], damaged, 0o600))
 		d.Get(want, file+all)
 		d.Get("409.*quarantined: the stored file is damaged", file+all)
 		d.API.Push(d.Org, "firmware", "1", []byte(image))

@@ -17,6 +17,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
 
@@ -29,7 +30,7 @@ type relay struct {
 // newRelay returns a relay that ends the connection in which the count passes one of cuts.
 func newRelay(d *fixture.Installation, cuts ...int64) *relay {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	d.Must(err)
+	require.OK(d.T, err)
 	r := &relay{url: fmt.Sprint("https://localhost:", ln.Addr().(*net.TCPAddr).Port)}
 	r.target.Store(int64(d.Server.HTTPSPort))
 	var all sync.WaitGroup
@@ -139,7 +140,7 @@ func TestUploadResumesAfterCutsAndACrash(t *testing.T) {
 	_, token := downloadToken(d, keepmq.TokenTerms{})
 	d.Get("404", "files/firmware/1"+token)
 	r.target.Store(int64(d.Server.HTTPSPort))
-	d.Must(<-result)
+	require.OK(t, <-result)
 	d.Get("200 "+image, "files/firmware/1"+token)
 	if sent := r.sent.Load(); sent > 34<<20 {
 		t.Errorf("%d MiB were sent for a file of 24", sent>>20)
@@ -171,7 +172,7 @@ func TestPushCommandResumes(t *testing.T) {
 	d.Await("the parts are deleted", func() bool { return len(fixture.Glob(d.Dir, "artifacts/uploads/*")) == 0 })
 
 	for _, name := range d.Blobs() { // as after a partial restore
-		d.Must(os.Remove(name))
+		require.OK(t, os.Remove(name))
 	}
 	d.Get("409.*push it again", "files/firmware/1"+token)
 	d.Typed("artifact push firmware 1 firmware.bin", "^Artifact")
@@ -212,7 +213,7 @@ func TestUploadOnATightDisk(t *testing.T) {
 	}
 	d := fixture.New(t, fixture.RAMDisk(t, 400))
 	var disk syscall.Statfs_t
-	d.Must(syscall.Statfs(d.Dir, &disk))
+	require.OK(t, syscall.Statfs(d.Dir, &disk))
 	spare := int(disk.Bavail)*int(disk.Bsize) - 256<<20
 	d.Typed("artifact push firmware 1 "+d.File("firmware.bin", fixture.Noise(spare*2/3)), "available")
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
 
@@ -33,7 +34,7 @@ func newSizeFixture(t *testing.T) (d *fixture.Installation, measure func(what st
 func TestFullSizeFile(t *testing.T) {
 	d, measure := newSizeFixture(t)
 	for _, mib := range []int64{300, 3072} {
-		d.Must(os.Truncate(d.File("image", ""), mib<<20))
+		require.OK(t, os.Truncate(d.File("image", ""), mib<<20))
 		measure(fmt.Sprint("push of ", mib, " MiB"), func() { d.Typed(fmt.Sprint("artifact push os ", mib, " image"), "available") })
 		measure("pull", func() { d.Typed("artifact pull os -o copy", "Verified") })
 	}
@@ -54,10 +55,10 @@ func TestFullSizeRollout(t *testing.T) {
 		address := fmt.Sprintf("https://pump:%d:%s@localhost:%d/ota/%s/update/firmware/file?version=%d",
 			i, accounts[i].Token, d.Server.HTTPSPort, d.Org, running)
 		res, err := web.Get(address)
-		d.Must(err)
+		require.OK(t, err)
 		defer res.Body.Close()
 		_, err = io.Copy(io.Discard, res.Body)
-		d.Must(err)
+		require.OK(t, err)
 		return res.StatusCode
 	}
 	measure("rollout", func() {

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
 
@@ -24,7 +25,7 @@ func emptyRoot(t *testing.T) string {
 		t.Skip("it takes root to mount and to change users")
 	}
 	root := t.TempDir()
-	must(t, os.Chmod(root, 0o755))
+	require.OK(t, os.Chmod(root, 0o755))
 	return root
 }
 
@@ -34,7 +35,7 @@ func confine(t *testing.T, root, user, dir string, env []string, command ...stri
 	t.Helper()
 	socket := "@keepmq-" + rand.Text()
 	notify, err := net.ListenPacket("unixgram", socket)
-	must(t, err)
+	require.OK(t, err)
 	defer notify.Close()
 	const enter = `root=$1 user=$2 dir=$3; shift 3
 		mount --bind "$root" "$root"
@@ -49,14 +50,14 @@ func confine(t *testing.T, root, user, dir string, env []string, command ...stri
 	var log bytes.Buffer
 	c := inside(append(command, "--mqtt", "127.0.0.1:0", "--https", "127.0.0.1:0")...)
 	c.Stdout, c.Stderr = &log, &log
-	must(t, c.Start())
+	require.OK(t, c.Start())
 	stop = func() {
 		if err := errors.Join(c.Process.Signal(syscall.SIGTERM), c.Wait()); err != nil || regexp.MustCompile(`ERROR|sign-in/|-P `).Match(log.Bytes()) {
 			t.Errorf("the server failed (%v), or logged an error or a secret:\n%s", err, &log)
 		}
 	}
 	b := make([]byte, 1000)
-	must(t, notify.SetDeadline(time.Now().Add(server.StartTime)))
+	require.OK(t, notify.SetDeadline(time.Now().Add(server.StartTime)))
 	n, _, err := notify.ReadFrom(b)
 	if err != nil {
 		stop()
@@ -64,7 +65,7 @@ func confine(t *testing.T, root, user, dir string, env []string, command ...stri
 	}
 	has(t, string(b[:n]), "READY=1\nSTATUS=Console at https://")
 	out, err := inside(command[0], "welcome", "--json").Output()
-	must(t, errors.Join(err, json.Unmarshal(out, &w)))
+	require.OK(t, errors.Join(err, json.Unmarshal(out, &w)))
 	w.CAFile = filepath.Join(root, w.CAFile)
 	return w, stop
 }

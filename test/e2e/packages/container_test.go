@@ -11,6 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -24,7 +25,7 @@ func testImage(t *testing.T, dist string) {
 			Entrypoint, Cmd, Env []string
 		}
 	}
-	must(t, json.Unmarshal([]byte(sh(t, work, `skopeo --insecure-policy copy -q "oci-archive:$1/keepmq-1.2.3.oci.tar" dir:.
+	require.OK(t, json.Unmarshal([]byte(sh(t, work, `skopeo --insecure-policy copy -q "oci-archive:$1/keepmq-1.2.3.oci.tar" dir:.
 		tar --numeric-owner -xzf "$(ls -S | head -1)" -C "$2"
 		skopeo inspect --config dir:.`, dist, root)), &image))
 	c := image.Config
@@ -51,9 +52,9 @@ func testChart(t *testing.T, dist string) {
 		has(t, rendered, "example.com/keepmq:1.2.3", "readOnlyRootFilesystem: true")
 		objects := make([]map[string]any, 3)
 		d := yaml.NewDecoder(strings.NewReader(rendered))
-		must(t, errors.Join(d.Decode(&objects[0]), d.Decode(&objects[1]), d.Decode(&objects[2])))
+		require.OK(t, errors.Join(d.Decode(&objects[0]), d.Decode(&objects[1]), d.Decode(&objects[2])))
 		text, err := json.Marshal(objects)
-		must(t, err)
+		require.OK(t, err)
 		check := exec.Command("node", "../clients/kubernetes.mjs")
 		check.Stdin = bytes.NewReader(text)
 		if out, err := check.CombinedOutput(); (err == nil) != valid {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
 
@@ -35,13 +36,6 @@ func has(t *testing.T, text string, all ...string) {
 		if !strings.Contains(text, want) {
 			t.Errorf("want %q in:\n%s", want, text)
 		}
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }
 
@@ -78,10 +72,10 @@ func testArchives(t *testing.T, work string) {
 		sha256sum -c SHA256SUMS`)
 	has(t, sums, "darwin-arm64.tar.gz", "darwin-arm64.cdx.json", "windows-arm64.zip", "windows-arm64.cdx.json")
 	archive, err := zip.OpenReader(filepath.Join(work, "archives/keepmq-1.2.3-windows-arm64.zip"))
-	must(t, err)
+	require.OK(t, err)
 	defer archive.Close()
 	packed, err := fs.ReadFile(archive, "keepmq.exe")
-	must(t, err)
+	require.OK(t, err)
 	if string(packed) != sh(t, work, "cat windows") {
 		t.Error("keepmq.exe is not the program")
 	}

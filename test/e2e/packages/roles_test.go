@@ -11,6 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
 
@@ -47,14 +48,14 @@ func validChart(t *testing.T, rendered string) map[string]chartObject {
 		if errors.Is(err, io.EOF) {
 			break
 		}
-		must(t, err)
+		require.OK(t, err)
 		all = append(all, one)
 	}
 	text, err := json.Marshal(all)
-	must(t, err)
+	require.OK(t, err)
 	sh(t, ".", `printf %s "$1" | node ../clients/kubernetes.mjs`, string(text))
 	var list []chartObject
-	must(t, json.Unmarshal(text, &list))
+	require.OK(t, json.Unmarshal(text, &list))
 	objects := map[string]chartObject{}
 	for _, o := range list {
 		objects[o.Kind+"/"+o.Metadata.Name] = o

@@ -4,12 +4,14 @@ import (
 	"os"
 	"regexp"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // testSignature signs a copy of the checksums, and verifies it with the manual's commands.
 func testSignature(t *testing.T, dist string) {
 	manual, err := os.ReadFile("../../../docs/guides/install.md")
-	must(t, err)
+	require.OK(t, err)
 	verify := regexp.MustCompile("(?s)```sh\n(echo \"release .*?)\n```").FindSubmatch(manual)
 	if verify == nil {
 		t.Fatal("the manual does not show how to verify a release")

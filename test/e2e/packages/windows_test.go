@@ -10,6 +10,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -22,12 +23,12 @@ func TestWindows(t *testing.T) {
 		t.Skip("it needs Wine and minutes of compiling; run make wine")
 	}
 	wine, err := filepath.Abs("../../../scripts/wine")
-	must(t, err)
+	require.OK(t, err)
 	keepWineRunning(t, wine)
 	appData := sh(t, "../../..", `cd bin/wine/drive_c/users/"$(id -un)"/AppData/Roaming; rm -rf keepmq; printf %s "$PWD"`)
 	bin := t.TempDir()
 	wrapper := "#!/bin/sh\nexec " + safetext.ShellWords(wine, *windowsProgram) + ` "$@"`
-	must(t, os.WriteFile(filepath.Join(bin, "keepmq"), []byte(wrapper), 0o700))
+	require.OK(t, os.WriteFile(filepath.Join(bin, "keepmq"), []byte(wrapper), 0o700))
 	s := server.Start(t, filepath.Join(t.TempDir(), "data"))
 	testscript.Run(t, testscript.Params{
 		Files: []string{"testdata/windows.txtar"},
@@ -50,14 +51,14 @@ func TestWindows(t *testing.T) {
 func keepWineRunning(t *testing.T, wine string) {
 	shell := exec.Command(wine, "cmd")
 	in, err := shell.StdinPipe()
-	must(t, err)
+	require.OK(t, err)
 	out, err := shell.StdoutPipe()
-	must(t, err)
-	must(t, shell.Start())
+	require.OK(t, err)
+	require.OK(t, shell.Start())
 	t.Cleanup(func() {
-		must(t, in.Close())
+		require.OK(t, in.Close())
 		_ = shell.Wait() // its exit code means nothing
 	})
 	_, err = out.Read(make([]byte, 1)) // its greeting
-	must(t, err)
+	require.OK(t, err)
 }

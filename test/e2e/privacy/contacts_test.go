@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/notify/chat/chattest"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 	"github.com/keepmq/keepmq/test/framework/mailbox"
@@ -33,7 +34,7 @@ func newKitchen(t *testing.T) *kitchen {
 	k.twilioURL, k.pagerDutyURL = twilio.URL, pagerDuty.URL
 	files := &fixture.Installation{Endpoint: fixture.Endpoint{T: t}, Home: t.TempDir()}
 	mail, err := os.ReadFile(k.mail.Config(t))
-	files.Must(err)
+	require.OK(t, err)
 	config := fmt.Sprintf("%s  webhook_allow: [127.0.0.1/32]\n  webhook_ca: %q\n", mail, files.File("ca.pem", fixture.CertificateOf(twilio)))
 	k.Installation = fixture.NewFleet(t, "--config", files.File("keepmq.yaml", config))
 	k.run("", "group create hamburg", "")
@@ -117,7 +118,7 @@ func TestContactsGoWithTheirPerson(t *testing.T) {
 	k, usb := newKitchen(t), t.TempDir()
 	ann, _ := joinByMail(k.Installation, k.mail)
 	_, err := ann.PutAlertChoice(t.Context(), k.Org, keepmq.AlertChoice{Often: "now", Severity: "low"})
-	k.Must(err)
+	require.OK(t, err)
 	k.run("", "contact create hers --email "+annsAddress, "")
 	k.run("", "contact create desk --email desk@example.com", "")
 	k.run("", `alarm rule set "Too warm" --notify hers`, "")

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
@@ -55,7 +56,7 @@ func TestContainmentStopsWhatWasSetUp(t *testing.T) {
 		t.Error("the thief got an event after the containment")
 	}
 	for range states { // the lock has a step, and the untouched connector none
-		d.Must(d.Command("incident", "undo").Run())
+		require.OK(t, d.Command("incident", "undo").Run())
 	}
 	for path, state := range states {
 		owner.gets(state[0], "GET "+path)
@@ -83,7 +84,7 @@ func (k keyHolder) forward(address string) (service, connector string) {
 func (k keyHolder) setUpMore() map[string][2]string {
 	action := "/api/v0002/actions/" + k.gets("^201", watsonAction)
 	public, _, err := ed25519.GenerateKey(nil)
-	k.d.Must(err)
+	require.OK(k.d.T, err)
 	for _, request := range []string{
 		signInApp, signInProvider,
 		`POST contacts {"name": "spy", "address": "spy@example.com"}`,
@@ -131,7 +132,7 @@ func (k keyHolder) grantSupport() string {
 	d.API.Call(http.MethodPost, "/sign-in", map[string]string{"code": x.Code}, &x)
 	operator := d.ClientOf(k.AppWithToken)
 	operator.Key, operator.Token = "", x.Token
-	d.Must(operator.Do(d.T.Context(), http.MethodPost, "/orgs/"+d.Org+"/support", map[string]string{"reason": "help"}, &x))
+	require.OK(d.T, operator.Do(d.T.Context(), http.MethodPost, "/orgs/"+d.Org+"/support", map[string]string{"reason": "help"}, &x))
 	k.gets(`"state":"open"`, "POST support/"+x.ID+"/grant {}")
 	return x.ID
 }

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/sqlite"
@@ -165,11 +166,11 @@ func TestErasedDeviceLeavesNothing(t *testing.T) {
 	d.Typed("org export "+d.Org+" --to all.zip", "Exported")
 	d.Server.Kill()
 	files, err := zip.OpenReader(filepath.Join(d.Home, "all.zip"))
-	d.Must(err)
+	require.OK(t, err)
 	defer files.Close()
 	for _, f := range files.File {
 		content, err := fs.ReadFile(files, f.Name)
-		d.Must(err)
+		require.OK(t, err)
 		isRecord := f.Name == "audit.jsonl" || f.Name == "incidents.jsonl"
 		if !isRecord && (oldData.Match(content) || bytes.Contains(content, []byte("doomed"))) {
 			t.Errorf("the export's %s has %.500s", f.Name, content)
@@ -177,7 +178,7 @@ func TestErasedDeviceLeavesNothing(t *testing.T) {
 	}
 	for _, name := range fixture.Glob(d.Dir, "keepmq.db*") {
 		content, err := os.ReadFile(name)
-		d.Must(err)
+		require.OK(t, err)
 		if found := oldData.Find(content); found != nil {
 			t.Errorf("%s has %s", name, found)
 		}
@@ -193,16 +194,16 @@ func TestErasedDeviceLeavesNothing(t *testing.T) {
 func everyTable(d *fixture.Installation) map[string]string {
 	ctx := store.ForAll(d.T.Context())
 	db, err := sqlite.Open(ctx, filepath.Join(d.Dir, "keepmq.db"))
-	d.Must(err)
+	require.OK(d.T, err)
 	defer db.Close()
 	all := map[string]string{}
-	d.Must(db.View(ctx, func(tx *store.Tx) error {
+	require.OK(d.T, db.View(ctx, func(tx *store.Tx) error {
 		columns, err := store.Column[string](ctx, tx, `SELECT m.name || '.' || c.name FROM sqlite_master m, pragma_table_info(m.name) c WHERE m.type = 'table'`)
-		d.Must(err)
+		require.OK(d.T, err)
 		for _, name := range columns {
 			table, column, _ := strings.Cut(name, ".")
 			values, err := store.Column[string](ctx, tx, fmt.Sprintf(`SELECT COALESCE(%q, '') FROM %q`, column, table))
-			d.Must(err)
+			require.OK(d.T, err)
 			all[table] += strings.Join(values, " ")
 		}
 		return nil

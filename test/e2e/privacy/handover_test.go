@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
@@ -59,7 +60,7 @@ func TestHandedOverDevice(t *testing.T) {
 
 	request.Metadata, request.From = map[string]any{"tenant": nil}, []string{"former"}
 	result, err := d.ClientOf(owner).HandOverDevice(t.Context(), d.Org, "sensor", "doomed", request)
-	d.Must(err)
+	require.OK(t, err)
 	if _, ended := device.Next().(*mqtt.Disconnect); !ended {
 		t.Error("the connection with the old token goes on")
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
@@ -22,17 +23,17 @@ func pack(d *fixture.Installation, files map[string]string) string {
 	w := zip.NewWriter(&packed)
 	for name, content := range files {
 		f, err := w.Create("unpacked/" + name)
-		d.Must(err)
+		require.OK(d.T, err)
 		_, err = io.WriteString(f, content)
-		d.Must(err)
+		require.OK(d.T, err)
 	}
-	d.Must(w.Close())
+	require.OK(d.T, w.Close())
 	return d.File("packed.zip", packed.String())
 }
 
 func moveKey(d *fixture.Installation) string {
 	out, err := d.Command("org", "move-key").Output()
-	d.Must(err)
+	require.OK(d.T, err)
 	return strings.TrimSpace(string(out))
 }
 
@@ -63,9 +64,9 @@ func expire(d *fixture.Installation, id string) {
 func colleague(d *fixture.Installation, name string) string {
 	code := apply(d, d.Org, `POST /invitations {"email": "`+name+`@example.com", "role": "manager", "by_mail": false}`)[0]
 	var session struct{ Token string }
-	d.Must(d.ClientOf(keepmq.AppWithToken{}).Do(d.T.Context(), http.MethodPost, "/join", map[string]string{"code": code, "name": name}, &session))
+	require.OK(d.T, d.ClientOf(keepmq.AppWithToken{}).Do(d.T.Context(), http.MethodPost, "/join", map[string]string{"code": code, "name": name}, &session))
 	key, err := d.ClientOf(keepmq.AppWithToken{Token: session.Token}).CreateApp(d.T.Context(), d.Org, keepmq.NewApp{Name: name})
-	d.Must(err)
+	require.OK(d.T, err)
 	return strings.TrimPrefix(key.Maker, "person:")
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
 
@@ -22,11 +23,11 @@ type upload struct {
 // begin sends the head of a request. It ends with the given lines.
 func (k keyHolder) begin(port int, path, lines string) upload {
 	conn, err := tls.Dial("tcp", fmt.Sprint("localhost:", port), k.d.Server.TLS())
-	k.d.Must(err)
+	require.OK(k.d.T, err)
 	k.d.T.Cleanup(func() { conn.Close() })
-	k.d.Must(conn.SetDeadline(time.Now().Add(fixture.Timeout)))
+	require.OK(k.d.T, conn.SetDeadline(time.Now().Add(fixture.Timeout)))
 	_, err = fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: localhost\r\nAuthorization: %s\r\n%s\r\n\r\n", path, k.authorization(), lines)
-	k.d.Must(err)
+	require.OK(k.d.T, err)
 	return upload{conn, bufio.NewReader(conn)}
 }
 
@@ -34,9 +35,7 @@ func (k keyHolder) begin(port int, path, lines string) upload {
 func (u upload) answered(t *testing.T, status int) http.Header {
 	t.Helper()
 	res, err := http.ReadResponse(u.answers, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	text, err := io.ReadAll(res.Body)
 	if err != nil || res.StatusCode != status {
 		t.Fatalf("got %d %.300s (%v), want %d", res.StatusCode, text, err, status)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
@@ -27,12 +28,12 @@ const annsNetworkAddress = "192.0.2.77"
 func withDatabase(d *fixture.Installation, use func(store.DB, *audit.Log)) {
 	ctx := d.T.Context()
 	db, err := sqlite.Open(ctx, filepath.Join(d.Dir, "keepmq.db"))
-	d.Must(err)
+	require.OK(d.T, err)
 	defer db.Close()
 	ring, err := keyring.Open(ctx, d.Dir, db)
-	d.Must(err)
+	require.OK(d.T, err)
 	log, err := audit.Open(ctx, db, ring)
-	d.Must(err)
+	require.OK(d.T, err)
 	use(db, log)
 }
 
@@ -40,7 +41,7 @@ func withDatabase(d *fixture.Installation, use func(store.DB, *audit.Log)) {
 func addAuditRecords(d *fixture.Installation, person string, n int) {
 	ctx, org := store.ForAll(d.T.Context()), auth.OrgID(d.Org)
 	withDatabase(d, func(db store.DB, _ *audit.Log) {
-		d.Must(db.Update(ctx, func(tx *store.Tx) error {
+		require.OK(d.T, db.Update(ctx, func(tx *store.Tx) error {
 			for i := range n {
 				e := audit.Event{Org: org, Actor: auth.Principal{Org: org, Kind: auth.Person, ID: person}, Action: "device.update",
 					Target: fmt.Sprint("sensor:", i), Address: annsNetworkAddress, Detail: map[string]any{"contact": annsAddress}}
@@ -58,8 +59,8 @@ func checkAnnIsGone(d *fixture.Installation, checkpoint string) {
 	d.T.Helper()
 	d.Server.Kill()
 	withDatabase(d, func(db store.DB, log *audit.Log) {
-		d.Must(log.Verify(d.T.Context(), checkpoint))
-		d.Must(sealed.Unseal(d.T.Context(), db))
+		require.OK(d.T, log.Verify(d.T.Context(), checkpoint))
+		require.OK(d.T, sealed.Unseal(d.T.Context(), db))
 		all := allRows(d, db)
 		for _, text := range []string{annsAddress, "Ann Planted", annsNetworkAddress} {
 			if i := bytes.Index(all, []byte(text)); i >= 0 {
@@ -75,13 +76,13 @@ func checkAnnIsGone(d *fixture.Installation, checkpoint string) {
 // allRows returns the rows of all tables, each on a line that begins with its table.
 func allRows(d *fixture.Installation, db store.DB) (all []byte) {
 	ctx := store.ForAll(d.T.Context())
-	d.Must(db.View(ctx, func(tx *store.Tx) error {
+	require.OK(d.T, db.View(ctx, func(tx *store.Tx) error {
 		tables, err := store.Column[string](ctx, tx, `SELECT name FROM sqlite_master WHERE type = 'table'`)
-		d.Must(err)
+		require.OK(d.T, err)
 		for _, table := range tables {
-			d.Must(store.Each(ctx, tx, func(rows *sql.Rows) error {
+			require.OK(d.T, store.Each(ctx, tx, func(rows *sql.Rows) error {
 				columns, err := rows.Columns()
-				d.Must(err)
+				require.OK(d.T, err)
 				values := make([]any, len(columns))
 				for i := range values {
 					values[i] = new([]byte)
@@ -102,7 +103,7 @@ func allRows(d *fixture.Installation, db store.DB) (all []byte) {
 // count runs a query beside the server.
 func count(d *fixture.Installation, db store.DB, from string) (n int) {
 	ctx := store.ForAll(d.T.Context())
-	d.Must(db.View(ctx, func(tx *store.Tx) error { return tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM `+from).Scan(&n) }))
+	require.OK(d.T, db.View(ctx, func(tx *store.Tx) error { return tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM `+from).Scan(&n) }))
 	return n
 }
 
@@ -119,9 +120,9 @@ func TestDeletionSurvivesAKillAndAFullDisk(t *testing.T) {
 	addAuditRecords(d, id, 3000)
 	d.Start()
 	before, err := d.ClientOf(keepmq.AppWithToken{Token: d.API.Token()}).GetAuditCheckpoint(t.Context(), keepmq.GetAuditCheckpointQuery{})
-	d.Must(err)
+	require.OK(t, err)
 	db, err := sqlite.Open(t.Context(), filepath.Join(dir, "keepmq.db"))
-	d.Must(err)
+	require.OK(t, err)
 	defer db.Close()
 	const redactions = `audit_search WHERE org = 'plain1' AND action = 'audit.redact'`
 
@@ -134,7 +135,7 @@ func TestDeletionSurvivesAKillAndAFullDisk(t *testing.T) {
 
 	if ownDisk {
 		// Without the reserve, on which the erasure would finish, there is room for little more than the start.
-		d.Must(os.Remove(filepath.Join(dir, "reserve")))
+		require.OK(t, os.Remove(filepath.Join(dir, "reserve")))
 		free := fixture.Fill(t, dir, 256<<10)
 		d.Start()
 		d.Await("the erasure ends or fails", func() bool {
@@ -161,7 +162,7 @@ func TestLifeAfterADeletion(t *testing.T) {
 	apply(d, d.Org, `PUT /alert-emails {"emails": ["`+annsAddress+`", "desk@example.com"]}`)
 	acknowledgeAlarm(d, ann, "ask Ann Planted <"+annsAddress+">")
 	requestTunnel(d, ann)
-	d.Must(ann.Do(ctx, http.MethodPost, "/orgs/"+d.Org+"/devices", map[string]string{"type": "sensor", "id": "hers"}, nil))
+	require.OK(t, ann.Do(ctx, http.MethodPost, "/orgs/"+d.Org+"/devices", map[string]string{"type": "sensor", "id": "hers"}, nil))
 	d.Typed("incident open Phished --credential "+annsAddress, "Incident")
 	d.Keepmq("", "incident", "note", "Called Ann Planted")
 	d.Typed("person delete --yes "+annsAddress, "an open incident")

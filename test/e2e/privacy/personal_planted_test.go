@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/edge/tunnel"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/fixture"
@@ -30,7 +31,7 @@ func joinByMail(d *fixture.Installation, mail *mailbox.Server) (*keepmq.Client, 
 	link := mail.Next(d.T, annsAddress, 0).Links()[0]
 	code := link[strings.LastIndexAny(link, "/=#")+1:]
 	in, err := d.ClientOf(keepmq.AppWithToken{}).Join(d.T.Context(), keepmq.Join{Code: code, Name: "Ann Planted"})
-	d.Must(err)
+	require.OK(d.T, err)
 	return d.ClientOf(keepmq.AppWithToken{Token: in.Token}), in.Me.ID
 }
 
@@ -45,7 +46,7 @@ func acknowledgeAlarm(d *fixture.Installation, who *keepmq.Client, comment strin
 		return len(alarms.Items) > 0
 	})
 	_, err := who.AcknowledgeAlarm(d.T.Context(), d.Org, alarms.Items[0].ID, keepmq.AlarmComment{Comment: comment})
-	d.Must(err)
+	require.OK(d.T, err)
 }
 
 // requestTunnel has who write an edge configuration and ask for a tunnel, which the administrator approves and closes.
@@ -58,7 +59,7 @@ func requestTunnel(d *fixture.Installation, who *keepmq.Client) {
 	d.API.Call(http.MethodPost, org+"/devices/sensor/gate/enrolments", struct{}{}, &enrolment)
 	defer d.Edge(enrolment.Token)()
 	own, err := tunnel.NewCertificate()
-	d.Must(err)
+	require.OK(d.T, err)
 	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: own.Certificate[0]})
 	var x keepmq.Tunnel
 	d.Await("the agent is connected", func() bool {
@@ -68,9 +69,9 @@ func requestTunnel(d *fixture.Installation, who *keepmq.Client) {
 	apply(d, d.Org, `POST /tunnels/`+x.ID+`/approve {}`)
 	d.API.Call(http.MethodDelete, org+"/tunnels/"+x.ID, nil, nil)
 	config := "sources: [{name: s, address: 'modbus://127.0.0.1:1', points: [{name: p, holding: 0}]}]"
-	d.Must(who.Do(ctx, http.MethodPost, org+"/edge/sensor:gate/versions", map[string]string{"text": config}, nil))
+	require.OK(d.T, who.Do(ctx, http.MethodPost, org+"/edge/sensor:gate/versions", map[string]string{"text": config}, nil))
 	apply(d, d.Org, `POST /types {"id": "hub", "class": "Gateway"}`)
-	d.Must(who.Do(ctx, http.MethodPut, org+"/edge-fleets/hubs", map[string]string{"type": "hub", "text": config}, nil))
+	require.OK(d.T, who.Do(ctx, http.MethodPut, org+"/edge-fleets/hubs", map[string]string{"type": "hub", "text": config}, nil))
 }
 
 // A new server gets a value for each kind of personal data that the manual calls sealed.
@@ -81,7 +82,7 @@ func TestPlantedValuesAreNotInTheDataFolder(t *testing.T) {
 	ctx := t.Context()
 	d.API.Call(http.MethodPatch, "/me", map[string]string{"name": "Planted Administrator", "email": "planted.admin@example.com"}, nil)
 	ann, _ := joinByMail(d, mail)
-	d.Must(ann.ForgotPassword(ctx, keepmq.Forgotten{Email: "planted.nobody@example.com"}))
+	require.OK(t, ann.ForgotPassword(ctx, keepmq.Forgotten{Email: "planted.nobody@example.com"}))
 	apply(d, d.Org, `PUT /alert-emails {"emails": ["planted.desk@example.com"]}
 		POST /devices {"type": "sensor", "id": "in-the-clear"}`)
 
@@ -145,7 +146,7 @@ func TestPlantedValuesAreNotInTheDataFolder(t *testing.T) {
 // rawAndDecoded returns the files of the stopped server, and the keys and values of its Pebble stores.
 func rawAndDecoded(d *fixture.Installation) map[string][]byte {
 	stored := map[string][]byte{}
-	d.Must(fs.WalkDir(os.DirFS(d.Dir), ".", func(name string, e fs.DirEntry, err error) error {
+	require.OK(d.T, fs.WalkDir(os.DirFS(d.Dir), ".", func(name string, e fs.DirEntry, err error) error {
 		if err != nil || !e.Type().IsRegular() || name == "reserve" {
 			return err
 		}
@@ -161,13 +162,13 @@ func rawAndDecoded(d *fixture.Installation) map[string][]byte {
 
 func decodePebble(d *fixture.Installation, dir string) (all []byte) {
 	db, err := pebble.Open(dir, &pebble.Options{ReadOnly: true})
-	d.Must(err)
+	require.OK(d.T, err)
 	defer db.Close()
 	it, err := db.NewIter(nil)
-	d.Must(err)
+	require.OK(d.T, err)
 	for it.First(); it.Valid(); it.Next() {
 		all = append(append(all, it.Key()...), it.Value()...)
 	}
-	d.Must(it.Close())
+	require.OK(d.T, it.Close())
 	return all
 }

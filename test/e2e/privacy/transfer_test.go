@@ -18,6 +18,7 @@ import (
 	"time"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
@@ -28,12 +29,12 @@ func export(d *fixture.Installation, org string, flags ...string) (path string, 
 	path = filepath.Join(d.T.TempDir(), "export.zip")
 	d.Keepmq("Exported", append([]string{"org", "export", org, "--to", path}, flags...)...)
 	packed, err := zip.OpenReader(path)
-	d.Must(err)
+	require.OK(d.T, err)
 	defer packed.Close()
 	files = map[string]string{}
 	for _, f := range packed.File {
 		content, err := fs.ReadFile(packed, f.Name)
-		d.Must(err)
+		require.OK(d.T, err)
 		files[f.Name] = string(content)
 	}
 	return path, files
@@ -103,7 +104,7 @@ func compareExports(t *testing.T, before, after map[string]string) {
 func newSecrets(d *fixture.Installation, org string) map[string][]string {
 	d.T.Helper()
 	rows, err := csv.NewReader(strings.NewReader(d.Read(org + "-credentials.csv"))).ReadAll()
-	d.Must(err)
+	require.OK(d.T, err)
 	byName := map[string][]string{}
 	for _, row := range rows[1:] {
 		byName[row[1]] = row
@@ -220,10 +221,10 @@ func TestOnlyAnOwnerExports(t *testing.T) {
 			d.Refuses(err, want, "org:write")
 			continue
 		}
-		d.Must(err)
+		require.OK(t, err)
 		_, err = io.Copy(io.Discard, content)
-		d.Must(err)
-		d.Must(content.Close())
+		require.OK(t, err)
+		require.OK(t, content.Close())
 		_, err = d.ClientOf(made).ExportOrg(t.Context(), "plain1")
 		d.Refuses(err, http.StatusNotFound, "no such organisation")
 	}
@@ -240,7 +241,7 @@ func TestRevocationEndsAnExport(t *testing.T) {
 	var key keepmq.AppWithToken
 	d.API.Call(http.MethodPost, "/orgs/"+d.Org+"/apps", keepmq.NewApp{Name: "owner", Role: "owner"}, &key)
 	content, err := d.ClientOf(key).ExportOrg(t.Context(), d.Org)
-	d.Must(err)
+	require.OK(t, err)
 	defer content.Close()
 	d.API.Call(http.MethodDelete, "/orgs/"+d.Org+"/apps/"+key.Key, nil, nil)
 	time.Sleep(time.Second) // what a revocation may take
@@ -350,9 +351,9 @@ func TestAnonymisedRestore(t *testing.T) {
 	copied := fixture.NewEmpty(t, dir)
 	for _, name := range []string{"master.key", "ca.pem"} {
 		ours, err := os.ReadFile(filepath.Join(dir, name))
-		d.Must(err)
+		require.OK(t, err)
 		theirs, err := os.ReadFile(filepath.Join(d.Dir, name))
-		d.Must(err)
+		require.OK(t, err)
 		if bytes.Equal(ours, theirs) {
 			t.Errorf("the copy has the original's %s", name)
 		}

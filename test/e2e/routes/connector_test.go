@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 	"github.com/keepmq/keepmq/test/framework/routedb"
 )
@@ -26,7 +27,7 @@ func TestConnectorsToPostgreSQLAndKafka(t *testing.T) {
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.TLS(&tls.Config{Certificates: keys.TLS.Certificates}),
 		kfake.EnableSASL(), kfake.Superuser("PLAIN", "token", "s3cret"))
 	d := fixture.NewFleet(t, allowRoutes(t)...)
-	d.Must(err)
+	require.OK(t, err)
 	defer cluster.Close()
 	var app keepmq.AppWithToken
 	d.API.Call(http.MethodPost, "/orgs/"+d.Org+"/apps", map[string]string{"name": "SDK", "role": "manager"}, &app)
@@ -66,12 +67,12 @@ func TestConnectorsToPostgreSQLAndKafka(t *testing.T) {
 	}
 	reader, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.ConsumeTopics("events"), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.DialTLSConfig(keys.Client().Transport.(*http.Transport).TLSClientConfig), kgo.SASL(plain.Auth{User: "token", Pass: "s3cret"}.AsMechanism()))
-	d.Must(err)
+	require.OK(t, err)
 	defer reader.Close()
 	var got []string
 	for len(got) < len(events) {
 		fetched := reader.PollFetches(t.Context())
-		d.Must(fetched.Err())
+		require.OK(t, fetched.Err())
 		fetched.EachRecord(func(r *kgo.Record) { got = append(got, string(r.Value)) })
 	}
 	if !slices.Equal(got, events) {

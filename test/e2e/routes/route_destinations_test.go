@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/faultproxy"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 	"github.com/keepmq/keepmq/test/framework/routedb"
@@ -43,7 +44,7 @@ func newDestinationFixture(t *testing.T) *destinationFixture {
 // forward returns the proxy's address for a server.
 func (d *destinationFixture) forward(address string) string {
 	forwarded, err := d.proxy.Forward(address)
-	d.Must(err)
+	require.OK(d.T, err)
 	return forwarded
 }
 
@@ -133,12 +134,12 @@ func TestRouteToKafkaDeliversExactlyOnce(t *testing.T) {
 	t.Parallel()
 	d := newDestinationFixture(t)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	d.Must(err)
+	require.OK(t, err)
 	broker := listener.Addr().String()
 	proxied := proxiedListener{listener, net.TCPAddrFromAddrPort(netip.MustParseAddrPort(d.forward(broker)))}
 	listen := func(string, string) (net.Listener, error) { return proxied, nil }
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.ListenFn(listen), kfake.TLS(routedb.ServerTLS()), kfake.SeedTopics(1, "numbers"))
-	d.Must(err)
+	require.OK(t, err)
 	t.Cleanup(cluster.Close)
 
 	d.arrived = func() []string { return readCommitted(d.Installation, broker, "numbers") }
@@ -154,7 +155,7 @@ func readCommitted(d *fixture.Installation, broker, topic string) (values []stri
 	}
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.Dialer(pastProxy), kgo.ConsumeTopics(topic),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.FetchMaxWait(50*time.Millisecond))
-	d.Must(err)
+	require.OK(d.T, err)
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(d.T.Context(), fixture.Timeout)
 	defer cancel()
@@ -165,11 +166,11 @@ func readCommitted(d *fixture.Installation, broker, topic string) (values []stri
 	request.IsolationLevel = 1 // read_committed
 	request.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{latest}}}
 	response, err := request.RequestWith(ctx, client)
-	d.Must(err)
+	require.OK(d.T, err)
 	end := response.Topics[0].Partitions[0].Offset
 	for next := int64(0); next < end; {
 		fetches := client.PollFetches(ctx)
-		d.Must(fetches.Err())
+		require.OK(d.T, fetches.Err())
 		for _, r := range fetches.Records() {
 			next = r.Offset + 1
 			if !r.Attrs.IsControl() {
@@ -186,10 +187,10 @@ func TestRouteToInfluxDBLosesNothing(t *testing.T) {
 	influx := routedb.StartInflux(t)
 	d := newDestinationFixture(t)
 	_, err := influx.Query(t.Context(), "", "CREATE DATABASE plant")
-	d.Must(err)
+	require.OK(t, err)
 	d.arrived = func() (numbers []string) {
 		rows, err := influx.Query(t.Context(), "plant", "SELECT value FROM readings")
-		d.Must(err)
+		require.OK(t, err)
 		for _, row := range rows {
 			numbers = append(numbers, fmt.Sprint(row[1]))
 		}
@@ -212,10 +213,10 @@ func TestRouteToS3LosesNothing(t *testing.T) {
 	d.arrived = func() (numbers []string) {
 		seen := map[row]bool{}
 		for object := range s3.ListObjectsIter(t.Context(), "bucket", minio.ListObjectsOptions{Recursive: true}) {
-			d.Must(object.Err)
+			require.OK(t, object.Err)
 			file := d.download(s3, object.Key)
 			rows, err := parquet.Read[row](file, file.Size())
-			d.Must(err)
+			require.OK(t, err)
 			for _, r := range rows {
 				if !seen[r] {
 					numbers = append(numbers, r.Payload)
@@ -232,10 +233,10 @@ func TestRouteToS3LosesNothing(t *testing.T) {
 
 func (d *destinationFixture) download(s3 *minio.Client, key string) *bytes.Reader {
 	object, err := s3.GetObject(d.T.Context(), "bucket", key, minio.GetObjectOptions{})
-	d.Must(err)
+	require.OK(d.T, err)
 	data, err := io.ReadAll(object)
-	d.Must(err)
-	d.Must(object.Close())
+	require.OK(d.T, err)
+	require.OK(d.T, object.Close())
 	return bytes.NewReader(data)
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/routedb"
 )
 
@@ -18,7 +19,7 @@ func TestRouteOptionsFromTheCommandLine(t *testing.T) {
 	config.ClientAuth, config.ClientCAs = tls.RequireAndVerifyClientCert, routedb.ClientTLS().RootCAs
 	d := newDestinationFixture(t)
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.TLS(config), kfake.SeedTopics(1, "t"))
-	d.Must(err)
+	require.OK(t, err)
 	t.Cleanup(cluster.Close)
 	address := cluster.ListenAddrs()[0]
 	cert, key := d.File("client.pem", routedb.Keys().Certificate), d.File("client.key", routedb.Keys().Key)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	keepmq "github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/faultproxy"
 	"github.com/keepmq/keepmq/test/framework/fixture"
@@ -30,9 +31,7 @@ type routeFixture struct {
 
 func allowRoutes(t *testing.T) []string {
 	config := filepath.Join(t.TempDir(), "keepmq.yaml")
-	if err := os.WriteFile(config, []byte(routedb.Allow), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, os.WriteFile(config, []byte(routedb.Allow), 0o600))
 	return []string{"--config", config}
 }
 
@@ -234,7 +233,7 @@ func TestContainmentStopsRoutes(t *testing.T) {
 	_, err := thief.GetRoute(t.Context(), d.Server.Org, "archive")
 	d.Refuses(err, http.StatusNotFound, "no such organisation")
 	_, err = thief.ChangeRoute(t.Context(), d.Org, "archive", keepmq.RouteChange{})
-	d.Must(err)
+	require.OK(t, err)
 	d.number(1)
 	d.hasAcknowledged()
 

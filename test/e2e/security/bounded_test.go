@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -30,9 +31,7 @@ const (
 func TestHeavyInput(t *testing.T) {
 	t.Setenv("GOGC", "100") // the default, for the server
 	s := start(t)
-	if err := unix.Prlimit(s.PID(), unix.RLIMIT_AS, &unix.Rlimit{Cur: addressCap, Max: addressCap}, nil); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, unix.Prlimit(s.PID(), unix.RLIMIT_AS, &unix.Rlimit{Cur: addressCap, Max: addressCap}, nil))
 	heavy, other := s.tenant(t, s.theirs), s.tenant(t, s.ours)
 	for _, c := range []struct {
 		name string
@@ -181,7 +180,7 @@ func heavyEvents(t *testing.T, x tenant) {
 		device.next()
 	}
 	x.connect(t, x.asGateway().packet()).publish("iot-2/type/hubs/id/hub/evt/e/fmt/json", `{"celsius":20}`, false)
-	eventuallyWithin(t, 5*time.Minute, "the events are recorded", func() bool { return strings.Contains(x.promql("celsius").body, `"20"`) })
+	require.Eventually(t, 5*time.Minute, "the events are recorded", func() bool { return strings.Contains(x.promql("celsius").body, `"20"`) })
 	x.promql(`count_over_time({channel=~"k+.0."}[1h] offset -1m)`).is(t, http.StatusOK, `"40"`)
 }
 

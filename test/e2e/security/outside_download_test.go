@@ -13,6 +13,8 @@ import (
 	"time"
 
 	keepmq "github.com/keepmq/keepmq/client"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // makeChain makes a root, an issuing authority below it, and a twin of that with the same
@@ -96,9 +98,7 @@ func TestDownloadsWithTheirOwnAuthority(t *testing.T) {
 	curl(" 401", "good", "/hawkbit/"+s.theirs.id+"/controller/v1/sensor:one")
 
 	pair, err := tls.LoadX509KeyPair(filepath.Join(dir, "good.pem"), filepath.Join(dir, "good.key"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	config := s.TLS()
 	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 	res, err := (&http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}).Get(host + update + "/file")

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
@@ -64,9 +65,7 @@ func TestRevocationInAPlainOrganisation(t *testing.T) {
 		{http.MethodDelete, "/devices/meter/m1", nil},
 	} {
 		cert, err := s.enrol(t, s.invite(&org{id: "plant1"}, "meter/m1"), newKey(t))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		c := s.asMeter(t, cert)
 		s.api.Call(revoke.method, plantPath+revoke.path, revoke.body, nil)
 		c.isCutOffBy(time.Now().Add(time.Second))
@@ -83,9 +82,7 @@ func TestOwnCertificateExpiresInAPlainOrganisation(t *testing.T) {
 		KeyUsage: x509.KeyUsageCertSign, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
 	}
 	der, err := x509.CreateCertificate(rand.Reader, root, root, rootKey.Public(), rootKey)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	var authority struct{ ID string }
 	text := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 	s.api.Call(http.MethodPost, plantPath+"/authorities", map[string]any{"certificate": text, "identity": "common-name", "unchecked": true}, &authority)
@@ -95,9 +92,7 @@ func TestOwnCertificateExpiresInAPlainOrganisation(t *testing.T) {
 		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: "m1"}, NotBefore: root.NotBefore, NotAfter: time.Now().Add(4 * time.Second),
 	}
 	der, err = x509.CreateCertificate(rand.Reader, leaf, root, key.Public(), rootKey)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	c := s.asMeter(t, tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key})
 	c.isCutOffBy(leaf.NotAfter.Add(2 * time.Second))
 }

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -63,7 +63,7 @@ func freePorts(t *testing.T) Ports {
 func writeConfig(t *testing.T, language string, nodes []Ports, changes map[string]string) (file string) {
 	t.Helper()
 	guide, err := os.ReadFile("../../../docs/guides/load-balancer.md")
-	must(t, err)
+	require.OK(t, err)
 	_, text, _ := strings.Cut(string(guide), "```"+language+"\n")
 	text, _, _ = strings.Cut(text, "```")
 	for i := range 3 {
@@ -81,7 +81,7 @@ func writeConfig(t *testing.T, language string, nodes []Ports, changes map[strin
 		t.Fatalf("the configuration still names another machine:\n%s", text)
 	}
 	file = filepath.Join(t.TempDir(), language+".conf")
-	must(t, os.WriteFile(file, []byte(text), 0o600))
+	require.OK(t, os.WriteFile(file, []byte(text), 0o600))
 	return file
 }
 
@@ -91,7 +91,7 @@ func start(t *testing.T, front Ports, cmd *exec.Cmd) {
 	var log strings.Builder
 	cmd.Stdout, cmd.Stderr = &log, &log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	must(t, cmd.Start())
+	require.OK(t, cmd.Start())
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
@@ -100,30 +100,12 @@ func start(t *testing.T, front Ports, cmd *exec.Cmd) {
 		}
 	})
 	for _, address := range []string{front.MQTT, front.HTTPS} {
-		await(t, cmd.Path+" listens", func() error {
+		require.EventuallyOK(t, server.StartTime, cmd.Path+" listens", func() error {
 			nc, err := net.Dial("tcp", address)
 			if err != nil {
 				return err
 			}
 			return nc.Close()
 		})
-	}
-}
-
-func await(t *testing.T, what string, try func() error) {
-	t.Helper()
-	deadline := time.Now().Add(server.StartTime)
-	for err := try(); err != nil; err = try() {
-		if time.Now().After(deadline) {
-			t.Fatalf("waiting until %s: %v", what, err)
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

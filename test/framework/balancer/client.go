@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -107,7 +108,7 @@ func (c Client) CheckAddresses(t *testing.T) (refused string) {
 		t.Fatalf("a denied address is not refused: %v", err)
 	}
 	nc, err := allowed.ConnectDevice()
-	must(t, err)
+	require.OK(t, err)
 	defer nc.Close()
 
 	device := org + "/devices/" + c.Initial.Device.Type + "/" + c.Initial.Device.ID
@@ -119,7 +120,7 @@ func (c Client) CheckAddresses(t *testing.T) (refused string) {
 
 func (c Client) awaitAnswer(t *testing.T, method, path, body, want string) {
 	t.Helper()
-	await(t, fmt.Sprintf("%s %s answers %q", method, path, want), func() error {
+	require.EventuallyOK(t, server.StartTime, fmt.Sprintf("%s %s answers %q", method, path, want), func() error {
 		got, err := c.Request(method, path, body)
 		if err == nil && !strings.Contains(got, want) {
 			err = fmt.Errorf("got %.2000s", got)

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -56,9 +57,7 @@ func StartInflux(t *testing.T) Influx {
 		"influxdb.conf": fmt.Sprintf(influxSettings, folder, s.Address, fmt.Sprint("127.0.0.1:", server.FreePort(t))),
 	}
 	for name, text := range files {
-		if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600))
 	}
 	Serve(t, exec.Command(program, "run", "-config", filepath.Join(folder, "influxdb.conf")), func(ctx context.Context) error {
 		_, err := s.Query(ctx, "", "CREATE USER "+InfluxUser+" WITH PASSWORD '"+InfluxPassword+"' WITH ALL PRIVILEGES")
@@ -70,7 +69,7 @@ func StartInflux(t *testing.T) Influx {
 // Query returns the rows of a statement, with numbers as they are written.
 func (s Influx) Query(ctx context.Context, database, statement string) ([][]any, error) {
 	form := url.Values{"q": {statement}, "db": {database}, "epoch": {"ns"}, "u": {InfluxUser}, "p": {InfluxPassword}}
-	response, err := s.Client.Do(must(http.NewRequestWithContext(ctx, http.MethodPost, "https://"+s.Address+"/query?"+form.Encode(), http.NoBody)))
+	response, err := s.Client.Do(require.Value(http.NewRequestWithContext(ctx, http.MethodPost, "https://"+s.Address+"/query?"+form.Encode(), http.NoBody)))
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store/postgres/pgtest"
 	"github.com/keepmq/keepmq/test/framework/faultproxy"
 	"github.com/keepmq/keepmq/test/framework/server"
@@ -53,12 +54,12 @@ func Start(t *testing.T) *Database {
 	s := pgtest.StartTLS(t, server.FreePort(t))
 	db := &Database{Proxy: faultproxy.New(t), CAFile: s.CAFile, t: t}
 	ca, err := os.ReadFile(s.CAFile)
-	db.must(err)
+	require.OK(t, err)
 	db.CA = string(ca)
 	address, err := db.Forward(fmt.Sprint("localhost:", s.Port))
-	db.must(err)
+	require.OK(t, err)
 	_, db.Port, err = net.SplitHostPort(address)
-	db.must(err)
+	require.OK(t, err)
 	db.connect(s, "postgres")
 	db.Exec("CREATE DATABASE " + Name + " OWNER " + User + " STRATEGY file_copy")
 	db.connect(s, Name)
@@ -68,16 +69,9 @@ func Start(t *testing.T) *Database {
 
 func (db *Database) connect(s pgtest.TLSServer, name string) {
 	conn, err := pgx.Connect(db.t.Context(), fmt.Sprintf("host=%s port=%d user=%s dbname=%s", s.Dir, s.Port, pgtest.Super, name))
-	db.must(err)
+	require.OK(db.t, err)
 	db.t.Cleanup(func() { _ = conn.Close(context.Background()) }) // the test is over
 	db.admin = conn
-}
-
-func (db *Database) must(err error) {
-	db.t.Helper()
-	if err != nil {
-		db.t.Fatal(err)
-	}
 }
 
 // URL returns the address of the database behind the proxy.
@@ -92,15 +86,15 @@ func (db *Database) Route(name, from string) map[string]string {
 func (db *Database) Exec(script string) {
 	db.t.Helper()
 	_, err := db.admin.Exec(db.t.Context(), script)
-	db.must(err)
+	require.OK(db.t, err)
 }
 
 // Column returns an expression's text for each row of a table, in the order in which they were written.
 func (db *Database) Column(expression, table string) []string {
 	db.t.Helper()
 	rows, err := db.admin.Query(db.t.Context(), "SELECT ("+expression+")::text FROM "+table+" ORDER BY arrival")
-	db.must(err)
+	require.OK(db.t, err)
 	all, err := pgx.CollectRows(rows, pgx.RowTo[string])
-	db.must(err)
+	require.OK(db.t, err)
 	return all
 }

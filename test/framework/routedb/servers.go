@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 )
 
@@ -25,21 +26,23 @@ type KeyPair struct{ Certificate, Key string }
 
 // Keys returns the key pair of the tests' servers other than PostgreSQL. It is valid for localhost and 127.0.0.1.
 var Keys = sync.OnceValue(func() KeyPair {
-	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+	key := require.Value(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	c := &x509.Certificate{
 		SerialNumber: big.NewInt(1), DNSNames: []string{"localhost"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true,
 	}
 	c.Subject.CommonName = "localhost"
 	return KeyPair{
-		Certificate: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: must(x509.CreateCertificate(rand.Reader, c, c, key.Public(), key))})),
-		Key:         string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(key))})),
+		Certificate: string(pem.EncodeToMemory(&pem.Block{
+			Type: "CERTIFICATE", Bytes: require.Value(x509.CreateCertificate(rand.Reader, c, c, key.Public(), key)),
+		})),
+		Key: string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: require.Value(x509.MarshalPKCS8PrivateKey(key))})),
 	}
 })
 
 // ServerTLS returns the configuration of a server with Keys.
 func ServerTLS() *tls.Config {
-	pair := must(tls.X509KeyPair([]byte(Keys().Certificate), []byte(Keys().Key)))
+	pair := require.Value(tls.X509KeyPair([]byte(Keys().Certificate), []byte(Keys().Key)))
 	return &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}
 }
 
@@ -53,11 +56,9 @@ func ClientTLS() *tls.Config {
 // Serve runs a program until the test ends, and waits until ready returns nil.
 func Serve(t *testing.T, command *exec.Cmd, ready func(context.Context) error) {
 	t.Helper()
-	log := must(os.Create(filepath.Join(t.TempDir(), "log")))
+	log := require.Value(os.Create(filepath.Join(t.TempDir(), "log")))
 	command.Stdout, command.Stderr = log, log
-	if err := command.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, command.Start())
 	t.Cleanup(func() {
 		_ = command.Process.Kill() // it may have failed to start
 		_ = command.Wait()         // it was killed
@@ -67,15 +68,8 @@ func Serve(t *testing.T, command *exec.Cmd, ready func(context.Context) error) {
 	defer cancel()
 	for err := ready(ctx); err != nil; err = ready(ctx) {
 		if ctx.Err() != nil {
-			t.Fatalf("%s does not answer: %v\n%s", command.Path, err, must(os.ReadFile(log.Name())))
+			t.Fatalf("%s does not answer: %v\n%s", command.Path, err, require.Value(os.ReadFile(log.Name())))
 		}
 		sleep.For(ctx, 50*time.Millisecond)
 	}
-}
-
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 )
@@ -18,14 +19,14 @@ func TestChangedPackages(t *testing.T) {
 		const script = "git init -q; git add -A; git -c user.name=test -c user.email=test@example.com -c commit.gpgsign=false commit -qm change"
 		cmd := exec.Command("sh", "-ec", script)
 		cmd.Dir = root
-		must(t, cmd.Run())
+		require.OK(t, cmd.Run())
 	}
 	expect := func(want ...string) {
 		t.Helper()
 		all, err := readPackages(root)
-		must(t, err)
+		require.OK(t, err)
 		files, err := changedFiles(root)
-		must(t, err)
+		require.OK(t, err)
 		var got []string
 		for _, p := range owners(all, files) {
 			got = append(got, p.dir)

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
@@ -30,15 +31,8 @@ func writeFiles(t *testing.T, files map[string]string) string {
 func writeFile(t *testing.T, root, name, content string) {
 	t.Helper()
 	file := filepath.Join(root, name)
-	must(t, os.MkdirAll(filepath.Dir(file), 0o700))
-	must(t, os.WriteFile(file, []byte(content), 0o600))
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, os.MkdirAll(filepath.Dir(file), 0o700))
+	require.OK(t, os.WriteFile(file, []byte(content), 0o600))
 }
 
 // runsOf returns the part, the build and the store of each run that the parts give a test.
@@ -85,7 +79,7 @@ func TestWhereTestsRun(t *testing.T) {
 		"test/robustness/inprocess/a_test.go": "package p; var c chan int; func FuzzModel(f *testing.F) {}",
 	})
 	packages, err := readPackages(root)
-	must(t, err)
+	require.OK(t, err)
 	got := map[string]string{}
 	for test, runs := range runsOf(suite, packages) {
 		got[test.pkg.dir+" "+test.name] = strings.Join(runs, ", ")
@@ -137,7 +131,7 @@ func TestWhereTestsRun(t *testing.T) {
 func TestEachTestRunsOnceInEachWay(t *testing.T) {
 	testtier.Mark(t, testtier.NoRace)
 	packages, err := repositoryPackages()
-	must(t, err)
+	require.OK(t, err)
 	runs := runsOf(suite, packages)
 	for _, p := range packages {
 		for _, test := range p.tests {
@@ -163,9 +157,9 @@ func TestEachTestRunsOnceInEachWay(t *testing.T) {
 func TestAllPackagesOfTheModuleAreFound(t *testing.T) {
 	testtier.Mark(t, testtier.NoRace)
 	packages, err := repositoryPackages()
-	must(t, err)
+	require.OK(t, err)
 	out, err := exec.Command("go", "list", "-find", repository+"/...").Output()
-	must(t, err)
+	require.OK(t, err)
 	for _, importPath := range strings.Fields(string(out)) {
 		dir := strings.TrimPrefix(importPath, modulePath)
 		found := slices.ContainsFunc(packages, func(p *testPackage) bool { return p.dir == dir })

@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // inModule changes to a new module with these files.
@@ -12,7 +14,7 @@ func inModule(t *testing.T, files map[string]string) []*testPackage {
 	t.Chdir(writeFiles(t, files))
 	t.Setenv("TESTEXEC", "") // whatever wraps this test does not wrap those
 	packages, err := readPackages(".")
-	must(t, err)
+	require.OK(t, err)
 	return packages
 }
 

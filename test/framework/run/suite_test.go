@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
@@ -18,7 +19,7 @@ import (
 func TestSuiteNamesWhatExists(t *testing.T) {
 	testtier.Mark(t, testtier.NoRace)
 	packages, err := repositoryPackages()
-	must(t, err)
+	require.OK(t, err)
 	var tests []*test
 	for _, p := range packages {
 		tests = append(tests, p.tests...)
@@ -51,9 +52,9 @@ func TestSuiteNamesWhatExists(t *testing.T) {
 func TestCommandsNameTestsThatExist(t *testing.T) {
 	testtier.Mark(t, testtier.NoRace)
 	packages, err := repositoryPackages()
-	must(t, err)
+	require.OK(t, err)
 	script, err := os.ReadFile(repository + "/scripts/test-race-program")
-	must(t, err)
+	require.OK(t, err)
 	lines := string(script)
 	for _, p := range soakParts(soakOptions{}, packages) {
 		for _, c := range p.commands {
@@ -93,7 +94,7 @@ func TestPackagesShareACallUnlessNamesCollide(t *testing.T) {
 	packages, err := readPackages(writeFiles(t, map[string]string{
 		"a/a_test.go": source, "b/a_test.go": source, "c/a_test.go": source, "d/a_test.go": source, "e/a_test.go": source,
 	}))
-	must(t, err)
+	require.OK(t, err)
 	wanted := in("a TestA", "b TestAB", "c TestA", "d")
 	for s, want := range map[*step]string{
 		programStep: "[d] [], [a c] [TestA TestA], [b] [TestAB]",
@@ -129,7 +130,7 @@ func TestSliceCanBeRepeated(t *testing.T) {
 	for _, p := range sliceParts {
 		t.Setenv("SLICE", p.name)
 		var out strings.Builder
-		must(t, run(&out, []string{"slice"}))
+		require.OK(t, run(&out, []string{"slice"}))
 		if !strings.Contains(out.String(), "make test-"+p.name+" CI=true\n") || !strings.Contains(out.String(), "SLICE="+p.name+" .ci/run") {
 			t.Errorf("for %s it prints:\n%s", p.name, &out)
 		}
@@ -168,7 +169,7 @@ func TestWrongNamesAndOptionsAreRefused(t *testing.T) {
 // People run what make build gives them, so its flags leave the machine code alone.
 func TestProgramIsOptimisedAsUsual(t *testing.T) {
 	flags, err := exec.Command(repository + "/scripts/goflags").Output()
-	must(t, err)
+	require.OK(t, err)
 	for flag := range strings.FieldsSeq(string(flags)) {
 		if flag != "-trimpath" && flag != "-gcflags=all=-dwarf=false" {
 			t.Errorf("scripts/goflags has %s, which may change the program", flag)

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func wantLines(t *testing.T, output string, patterns ...string) {
@@ -61,7 +63,7 @@ func TestTimeIsReportedAndNeverFails(t *testing.T) {
 		{name: "large", budget: 10, shares: []share{{step: repeatStep(1)}}},
 	}
 	var out strings.Builder
-	must(t, summarise(&out, "all", runParts(&out, parts, packages)))
+	require.OK(t, summarise(&out, "all", runParts(&out, parts, packages)))
 	wantLines(t, out.String(), `^small: .* of a budget of 0.001: over budget$`, `^ok +large .* of a budget of 10$`, `^small has outgrown its budget`)
 	if strings.Contains(out.String(), "large has outgrown") {
 		t.Errorf("a part within its budget is named:\n%s", &out)
@@ -89,14 +91,14 @@ func TestRepeatsFindARareFailure(t *testing.T) {
 	}
 	wantLines(t, out.String(), `the second run fails`, `That run had GOMAXPROCS=2`, `4 passed, 1 failed`)
 	runs, err := filepath.Glob("p/ran*")
-	must(t, err)
+	require.OK(t, err)
 	wantLines(t, strings.Join(runs, " "), `^p/ran1-\d+ p/ran1-\d+ p/ran2-\d+ p/ran4-\d+ p/ran8-\d+$`)
 }
 
 func TestSoakCommandsCanBePasted(t *testing.T) {
 	t.Setenv("SEED", "77")
 	parts, err := partsNamed("soak", []*testPackage{{dir: "internal/a", properties: true}, {dir: "internal/b"}})
-	must(t, err)
+	require.OK(t, err)
 	var all strings.Builder
 	for _, p := range parts {
 		for _, c := range p.commands {

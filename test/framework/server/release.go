@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // LastRelease is the commit of the release whose processes must work together with this one's.
@@ -16,9 +18,7 @@ const LastRelease = "2164bd56"
 func Release(t testing.TB, commit string) string {
 	t.Helper()
 	cache, err := os.UserCacheDir()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	program := filepath.Join(cache, "keepmq-test", commit, "keepmq")
 	if _, err := os.Stat(program); err == nil {
 		return program

@@ -21,6 +21,7 @@ import (
 
 	"github.com/coder/websocket"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt/jwttest"
 )
@@ -43,17 +44,17 @@ func (s *site) newVictims(on ...*node) *victims {
 		v.accounts = append(v.accounts, a)
 		for _, n := range on {
 			c := n.client(a.as(s.name()))
-			must(s.t, c.subscribe("victim", 0))
+			require.OK(s.t, c.subscribe("victim", 0))
 			v.conns = append(v.conns, c)
 		}
 	}
 	for _, n := range slices.Repeat(on, 12/len(on)) { // several, because they race with a waking node's shutdown
 		nc, err := tls.Dial("tcp", n.https, s.tls)
-		must(s.t, err)
+		require.OK(s.t, err)
 		s.t.Cleanup(func() { nc.Close() })
 		v.https = append(v.https, nc)
 		v.request(nc)
-		must(s.t, expect(succeeds(nc), "%v refuses a valid token", n))
+		require.OK(s.t, expect(succeeds(nc), "%v refuses a valid token", n))
 	}
 	return v
 }
@@ -72,12 +73,12 @@ func succeeds(nc net.Conn) bool {
 // MQTT user's revocation was confirmed.
 func (v *victims) revoke(through *node) (first time.Time) {
 	for _, a := range v.accounts {
-		await(v.t, "a user is disabled", func() error {
+		require.EventuallyOK(v.t, timeout, "a user is disabled", func() error {
 			return through.do(v.token, "PATCH", "/orgs/"+a.org+"/users/"+a.name, object{"disabled": true}, nil)
 		})
 		first = cmp.Or(first, time.Now())
 	}
-	must(v.t, through.do(v.session, "POST", "/sign-out", nil, nil))
+	require.OK(v.t, through.do(v.session, "POST", "/sign-out", nil, nil))
 	return first
 }
 
@@ -122,24 +123,24 @@ func (s *site) checkAccess() {
 	var invitation struct{ Code string }
 	var tenant struct{ Token string }
 	s.nodes[1].call("POST", "/orgs/"+s.users[0].org+"/invitations", object{"email": "ann@example.com", "role": "owner"}, &invitation)
-	must(s.t, s.nodes[2].do("", "POST", "/join", object{"code": invitation.Code, "name": "Ann"}, &tenant))
+	require.OK(s.t, s.nodes[2].do("", "POST", "/join", object{"code": invitation.Code, "name": "Ann"}, &tenant))
 	// With more organisations than groups, two share an engine.
 	s.nodes[0].call("POST", "/orgs", object{"id": "nearby", "profile": "plain"}, nil)
 	s.nodes[1].call("PUT", "/server/default-org", object{"org": "nearby"}, nil)
 	neighbour := s.nodes[0].newUser("nearby")
 	for _, n := range s.nodes {
 		_, err := n.connect(v.accounts[0].as("again"), timeout)
-		must(s.t, errors.Join(matches("CONNACK 0x8[67]", err),
+		require.OK(s.t, errors.Join(matches("CONNACK 0x8[67]", err),
 			n.do(tenant.Token, "GET", "/orgs/"+s.users[0].org+"/queues", nil, nil),
 			matches(": 40[34] ", n.do(tenant.Token, "GET", "/orgs/"+s.users[1].org+"/queues", nil, nil)),
 			matches(": 403 ", n.do(tenant.Token, "GET", "/cluster", nil, nil)),
 			matches(": 401 ", n.do("", "GET", "/cluster", nil, nil))))
 
 		c := n.client(neighbour.as("from-qos1"))
-		must(s.t, c.subscribe("#", 0))
+		require.OK(s.t, c.subscribe("#", 0))
 		s.load.flows()
 		c.send(&mqtt.Publish{Topic: []byte("qos1"), Payload: []byte("own")})
-		must(s.t, c.receives("own"))
+		require.OK(s.t, c.receives("own"))
 		n.checkDevice()
 	}
 	s.checkJWT("nearby")
@@ -156,25 +157,25 @@ func (s *site) checkJWT(org string) {
 	holder := account{Username: org + "/", Password: idp.Token("m1", object{"topics": "a/%u"})}
 	for _, n := range s.nodes {
 		c := n.client(holder.as("m1"))
-		must(s.t, c.subscribe("a/m1", 0))
-		must(s.t, expect(c.subscribe("a/m2", 0) != nil, "a topic beyond the claim is allowed"))
+		require.OK(s.t, c.subscribe("a/m1", 0))
+		require.OK(s.t, expect(c.subscribe("a/m2", 0) != nil, "a topic beyond the claim is allowed"))
 	}
 	s.nodes[1].call("DELETE", "/orgs/"+org+"/issuers/idp", nil, nil)
 	_, err := s.nodes[2].connect(holder.as("m1"), timeout)
-	must(s.t, matches("CONNACK 0x86", err))
+	require.OK(s.t, matches("CONNACK 0x86", err))
 }
 
 // enrolSensor gives a registered sensor a certificate, and also returns the request for it.
 func (n *node) enrolSensor(id string) (*tls.Config, []byte) {
 	t, device := n.t, "/orgs/"+n.initial.Org+"/devices/sensor/"+id
 	key, err := ecdsa.GenerateKey(elliptic.P256(), crand.Reader)
-	must(t, err)
+	require.OK(t, err)
 	csr, err := x509.CreateCertificateRequest(crand.Reader, &x509.CertificateRequest{}, key)
-	must(t, err)
+	require.OK(t, err)
 	var out struct{ Token, Chain string }
 	n.call("POST", device+"/enrolments", object{}, &out)
 	request := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr})
-	must(t, n.do("", "POST", "/enrol", object{"token": out.Token, "csr": string(request)}, &out))
+	require.OK(t, n.do("", "POST", "/enrol", object{"token": out.Token, "csr": string(request)}, &out))
 	config := n.tls.Clone()
 	config.Certificates = []tls.Certificate{{PrivateKey: key}}
 	for b, rest := pem.Decode([]byte(out.Chain)); b != nil; b, rest = pem.Decode(rest) {
@@ -191,23 +192,23 @@ func (n *node) checkDevice() {
 	config, csr := n.enrolSensor(id)
 
 	direct, err := tls.DialWithDialer(dialer(timeout), "tcp", n.mqtt, config)
-	must(t, err)
+	require.OK(t, err)
 	defer direct.Close()
 	ws, _, err := websocket.Dial(t.Context(), "wss://"+n.mqtt+"/mqtt", &websocket.DialOptions{HTTPClient: web(config), Subprotocols: []string{"mqtt"}})
-	must(t, err)
+	require.OK(t, err)
 	defer ws.CloseNow()
 	for _, nc := range []net.Conn{direct, websocket.NetConn(t.Context(), ws, websocket.MessageBinary)} {
 		c, err := greet(nc, &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: "d:" + n.initial.Org + ":sensor:" + id}, timeout)
-		must(t, err)
-		must(t, c.publish("iot-2/evt/status/fmt/json", "{}", false))
+		require.OK(t, err)
+		require.OK(t, c.publish("iot-2/evt/status/fmt/json", "{}", false))
 	}
 	encoded := base64.StdEncoding.EncodeToString(csr)
 	res, err := web(config).Post("https://"+n.https+"/.well-known/est/simplereenroll", "application/pkcs10", strings.NewReader(encoded))
-	must(t, err)
-	must(t, errors.Join(res.Body.Close(), matches("200", res.Status)))
+	require.OK(t, err)
+	require.OK(t, errors.Join(res.Body.Close(), matches("200", res.Status)))
 
 	for _, path := range []string{device + "/connection", "/audit?org=" + n.initial.Org + "&action=device.create&target=sensor:" + id} {
-		await(t, path+" shows the client's address", func() error {
+		require.EventuallyOK(t, timeout, path+" shows the client's address", func() error {
 			var answer any
 			n.call("GET", path, nil, &answer)
 			return matches(clientAddress, answer)

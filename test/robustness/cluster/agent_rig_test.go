@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // startAgent creates a sensor through n, and runs an edge agent for it that dials these addresses.
@@ -20,7 +22,7 @@ func (n *node) startAgent(id, https, broker string, flags ...string) {
 		"--ca", n.initial.CAFile, "--dir", n.t.TempDir(), "--token-stdin")
 	agent.Args = append(agent.Args, flags...)
 	agent.Stdin = strings.NewReader(enrolment.Token + "\n")
-	must(n.t, agent.Start())
+	require.OK(n.t, agent.Start())
 	n.t.Cleanup(func() { _ = agent.Wait() })
 }
 
@@ -41,7 +43,7 @@ func newAlias(n *node) *alias {
 // forwardPort returns an address whose connections are passed on to target.
 func forwardPort(t *testing.T, target func() string) string {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	require.OK(t, err)
 	t.Cleanup(func() { ln.Close() })
 	pass := func(to, from net.Conn) {
 		_, _ = io.Copy(to, from) // until either side hangs up

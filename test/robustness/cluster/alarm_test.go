@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/notify/chat/chattest"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
@@ -24,21 +25,19 @@ func TestSilenceAcrossAChangeOfLeader(t *testing.T) {
 	control.call("POST", "/orgs", object{"id": "alarms", "profile": "plain"}, nil)
 	control.call("PATCH", org+"/recording", object{"enabled": true}, nil)
 	control.call("POST", org+"/alarm-rules", object{"name": "Silent", "channel": "bar", "silent_seconds": silent.Seconds()}, nil)
-	must(t, control.client(control.newUser("alarms").as("pump")).publish("pump", `{"bar":2}`, false))
+	require.OK(t, control.client(control.newUser("alarms").as("pump")).publish("pump", `{"bar":2}`, false))
 	sent := time.Now()
 
 	time.Sleep(before) // the silence itself
 	control.kill()
 	var alarms struct{ Items []struct{ Raised time.Time } }
 	var back time.Time
-	for deadline := time.Now().Add(2 * timeout); len(alarms.Items) == 0; time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("no alarm was raised")
-		}
+	require.Eventually(t, 2*timeout, "an alarm is raised", func() bool {
 		if other.do(s.token, "GET", org+"/alarms?all=true", nil, &alarms) == nil && back.IsZero() {
 			back = time.Now()
 		}
-	}
+		return len(alarms.Items) > 0
+	})
 	raised := alarms.Items[0].Raised
 	t.Logf("control was back after %v, and the alarm came after %v", back.Sub(sent), raised.Sub(sent))
 	if len(alarms.Items) != 1 || raised.Sub(sent) < silent || raised.Sub(back) > silent-2*time.Second {
@@ -55,7 +54,7 @@ func TestEscalationAcrossAChangeOfLeader(t *testing.T) {
 	service := httptest.NewTLSServer(&telegram)
 	t.Cleanup(service.Close)
 	ca := filepath.Join(t.TempDir(), "ca.pem")
-	must(t, os.WriteFile(ca, []byte(fixture.CertificateOf(service)), 0o600))
+	require.OK(t, os.WriteFile(ca, []byte(fixture.CertificateOf(service)), 0o600))
 	s := newIdleCluster(t, options{config: fmt.Sprintf("alerts: {webhook_allow: [127.0.0.1/32], webhook_ca: %q}", ca)})
 	control := s.leader(0)
 	other := s.except(control)[0]
@@ -69,13 +68,13 @@ func TestEscalationAcrossAChangeOfLeader(t *testing.T) {
 	other.keepmq("alarm", "rule", "create", "High", "--org", "alarms", "--channel", "bar", "--above", "1",
 		"--notify", "cook", "--escalate", "8s:chef", "--escalate", "12s:manager")
 	delivered := func(contact string) {
-		await(t, contact+" has one delivery", func() error {
+		require.EventuallyOK(t, timeout, contact+" has one delivery", func() error {
 			var list struct{ Items []struct{ State string } }
 			err := other.do(s.token, "GET", org+"/contacts/"+contact+"/deliveries", nil, &list)
 			return errors.Join(err, matches(`^\[{delivered}\]$`, fmt.Sprint(list.Items)))
 		})
 	}
-	must(t, other.client(other.newUser("alarms").as("pump")).publish("pump", `{"bar":2}`, false))
+	require.OK(t, other.client(other.newUser("alarms").as("pump")).publish("pump", `{"bar":2}`, false))
 	delivered("cook")
 
 	control.kill()

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // The leader dies just after a reading was acknowledged. Its alarm still starts exactly one run.
@@ -25,7 +27,7 @@ func TestAutomationAcrossAChangeOfLeader(t *testing.T) {
 		other.keepmq(append(strings.Fields(line), "--org", "plant1")...)
 	}
 	hasRuns := func(want string) {
-		await(t, "the runs are "+want, func() error {
+		require.EventuallyOK(t, timeout, "the runs are "+want, func() error {
 			var list struct {
 				Items []struct{ Cause, Summary string }
 			}
@@ -34,11 +36,11 @@ func TestAutomationAcrossAChangeOfLeader(t *testing.T) {
 		})
 	}
 	user := other.newUser("plant1")
-	must(t, other.client(user.as("first")).publish("pump", `{"bar":2}`, false))
+	require.OK(t, other.client(user.as("first")).publish("pump", `{"bar":2}`, false))
 	control.kill()
 	hasRuns("{raised 1 set}")
 	control.start()
 	s.healthy()
-	must(t, other.client(user.as("second")).publish("pump", `{"bar":0}`, false))
+	require.OK(t, other.client(user.as("second")).publish("pump", `{"bar":0}`, false))
 	hasRuns("{cleared 1 set} {raised 1 set}")
 }

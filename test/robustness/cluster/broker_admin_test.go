@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -19,10 +20,10 @@ func TestClientsAndRetainedOnEveryNode(t *testing.T) {
 	var conns []*conn
 	for i, n := range s.nodes {
 		conns = append(conns, n.client(user.as(fmt.Sprint("c", i))))
-		must(t, conns[i].publish(fmt.Sprint("site/", i), "value", true))
+		require.OK(t, conns[i].publish(fmt.Sprint("site/", i), "value", true))
 	}
 	for i, n := range s.nodes {
-		must(t, errors.Join(
+		require.OK(t, errors.Join(
 			conns[i].subscribe("$SYS/broker/clients/connected", 0),
 			conns[i].receives("3"),
 			matches(`publish/messages/received +3\n`, n.keepmq("org", "stats", "--org", org)),
@@ -32,15 +33,15 @@ func TestClientsAndRetainedOnEveryNode(t *testing.T) {
 	}
 	for i, n := range s.nodes {
 		elsewhere := fmt.Sprint("c", (i+1)%len(s.nodes))
-		must(t, matches(`(?s)From client:[^\n]*; 1 and .*clients/connected +0 `, n.keepmq("client", "show", elsewhere, "--org", org)))
-		must(t, matches(`(\nc\d .* delivered +it is connected){3}\n$`, n.keepmq("client", "receivers", "$SYS/broker/clients/connected", "--org", org)))
+		require.OK(t, matches(`(?s)From client:[^\n]*; 1 and .*clients/connected +0 `, n.keepmq("client", "show", elsewhere, "--org", org)))
+		require.OK(t, matches(`(\nc\d .* delivered +it is connected){3}\n$`, n.keepmq("client", "receivers", "$SYS/broker/clients/connected", "--org", org)))
 	}
 	for i, c := range conns {
 		n := s.nodes[(i+1)%len(s.nodes)]
-		must(t, matches("Deleted 1 ", n.keepmq("retained", "delete", fmt.Sprint("site/", i), "--yes", "--org", org)))
-		must(t, matches("Disconnected", n.keepmq("client", "disconnect", fmt.Sprint("c", i), "--org", org)))
+		require.OK(t, matches("Deleted 1 ", n.keepmq("retained", "delete", fmt.Sprint("site/", i), "--yes", "--org", org)))
+		require.OK(t, matches("Disconnected", n.keepmq("client", "disconnect", fmt.Sprint("c", i), "--org", org)))
 		_, err := next[*mqtt.Connack](c) // none comes
-		must(t, matches("DISCONNECT 0x98", err))
+		require.OK(t, matches("DISCONNECT 0x98", err))
 	}
-	must(t, matches(`(?s)clients/connected +0\n.*retained messages/count +0\n`, s.nodes[0].keepmq("org", "stats", "--org", org)))
+	require.OK(t, matches(`(?s)clients/connected +0\n.*retained messages/count +0\n`, s.nodes[0].keepmq("org", "stats", "--org", org)))
 }

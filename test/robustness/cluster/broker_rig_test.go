@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"syscall"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 const brokerSecret = "0d4e8a1f6b3c49d7a2e5f8091b7c6d3e"
@@ -34,7 +36,7 @@ func (s *site) addBrokers(count int) {
 // inviteBroker starts a broker with an invitation, and without a configuration.
 func (s *site) inviteBroker() *node {
 	var invite struct{ Address, Code string }
-	must(s.t, json.Unmarshal([]byte(s.nodes[0].cluster("invite", "--role", "broker", "--json")), &invite))
+	require.OK(s.t, json.Unmarshal([]byte(s.nodes[0].cluster("invite", "--role", "broker", "--json")), &invite))
 	b := s.newNode()
 	b.brokerArgs = []string{}
 	b.start("--join", invite.Address, "--code", invite.Code)
@@ -54,7 +56,7 @@ func (s *site) victimsOn(brokers ...*node) *victims {
 	for _, a := range v.accounts {
 		for _, b := range brokers {
 			c := b.client(a.as(s.name()))
-			must(s.t, c.subscribe("victim", 0))
+			require.OK(s.t, c.subscribe("victim", 0))
 			v.conns = append(v.conns, c)
 		}
 	}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/coder/websocket"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	core "github.com/keepmq/keepmq/internal/cluster"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
@@ -94,7 +95,7 @@ func TestBrokers(t *testing.T) {
 	invited.answers("/healthz", http.StatusOK)
 	invited.answers("/readyz", http.StatusServiceUnavailable)
 	out, _ := seeded.run(append([]string{"serve", "--check", "--data", s.nodes[0].data}, seeded.brokerArgs...)...)
-	must(t, matches("has a server's keys or data", out))
+	require.OK(t, matches("has a server's keys or data", out))
 }
 
 // A broker that was silent for so long that the cluster has forgotten it joins again.
@@ -114,7 +115,7 @@ func TestForgottenBroker(t *testing.T) {
 
 func (s *site) awaitBrokers(count int) {
 	s.t.Helper()
-	await(s.t, fmt.Sprint(count, " brokers are listed"), func() error {
+	require.EventuallyOK(s.t, timeout, fmt.Sprint(count, " brokers are listed"), func() error {
 		out, _ := s.nodes[0].run("cluster", "status", "--json", "--data", s.nodes[0].data)
 		var c health.Cluster
 		err := json.NewDecoder(strings.NewReader(out)).Decode(&c)
@@ -124,7 +125,7 @@ func (s *site) awaitBrokers(count int) {
 
 func (n *node) answers(path string, want int) {
 	n.t.Helper()
-	await(n.t, fmt.Sprint(n, " answers ", path), func() error {
+	require.EventuallyOK(n.t, timeout, fmt.Sprint(n, " answers ", path), func() error {
 		got, err := n.probeStatus(path)
 		return errors.Join(err, expect(got == want, "status %d, want %d", got, want))
 	})
@@ -139,42 +140,42 @@ func (n *node) checkBrokerServes() {
 	api.call("POST", "/orgs/"+org+"/devices", object{"type": "sensor", "id": id}, &made)
 	how := &websocket.DialOptions{HTTPClient: web(n.tls), Subprotocols: []string{"mqtt"}}
 	ws, _, err := websocket.Dial(t.Context(), "wss://"+n.mqtt+"/mqtt", how)
-	must(t, err)
+	require.OK(t, err)
 	defer func() { _ = ws.CloseNow() }()
 	login := account{Username: "use-token-auth", Password: made.Token}.as("d:" + org + ":sensor:" + id)
 	device, err := greet(websocket.NetConn(t.Context(), ws, websocket.MessageBinary), login, timeout)
-	must(t, err)
-	must(t, device.subscribe("iot-2/cmd/+/fmt/+", 0))
+	require.OK(t, err)
+	require.OK(t, device.subscribe("iot-2/cmd/+/fmt/+", 0))
 	api.call("POST", "/orgs/"+org+"/commands", object{"devices": []string{"sensor:" + id}, "name": "reboot", "payload": "now"}, nil)
-	must(t, device.receives("now"))
-	must(t, matches(id, api.keepmq("client", "list", "--org", org)))
-	must(t, matches("iot-2/.*cmd", api.keepmq("client", "show", login.ClientID, "--org", org)))
-	must(t, matches("Disconnected", api.keepmq("client", "disconnect", login.ClientID, "--org", org)))
+	require.OK(t, device.receives("now"))
+	require.OK(t, matches(id, api.keepmq("client", "list", "--org", org)))
+	require.OK(t, matches("iot-2/.*cmd", api.keepmq("client", "show", login.ClientID, "--org", org)))
+	require.OK(t, matches("Disconnected", api.keepmq("client", "disconnect", login.ClientID, "--org", org)))
 
 	c := n.client(n.users[0].as(id))
-	must(t, c.publish(id, "kept", true))
+	require.OK(t, c.publish(id, "kept", true))
 	value, err := c.retained(id)
-	must(t, errors.Join(err, matches("^kept$", value)))
+	require.OK(t, errors.Join(err, matches("^kept$", value)))
 }
 
 // checkBrokerIsConfined checks what a broker's folder holds, and which commands it refuses.
 func (n *node) checkBrokerIsConfined() {
 	t := n.t
-	must(t, matches("421.*this is a broker", n.do(n.token, "GET", "/orgs", nil, nil)))
+	require.OK(t, matches("421.*this is a broker", n.do(n.token, "GET", "/orgs", nil, nil)))
 	for _, command := range [][]string{
 		{"welcome"}, {"cluster", "invite"}, {"cluster", "invite", "--role", "broker"}, {"cluster", "remove", "1"}, {"cluster", "balance"},
 	} {
 		out, err := n.run(append(command, "--data", n.data)...)
-		must(t, errors.Join(expect(err != nil, "a broker may run %v", command), matches("broker", out)))
+		require.OK(t, errors.Join(expect(err != nil, "a broker may run %v", command), matches("broker", out)))
 	}
 	var files []string
-	must(t, fs.WalkDir(os.DirFS(n.data), ".", func(name string, entry fs.DirEntry, err error) error {
+	require.OK(t, fs.WalkDir(os.DirFS(n.data), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err == nil && !entry.IsDir() {
 			files = append(files, name)
 		}
 		return err
 	}))
-	must(t, matches(`^\[cluster/broker cluster/listening cluster/node.key cluster/roster.json format lock reserve\]$`, files))
+	require.OK(t, matches(`^\[cluster/broker cluster/listening cluster/node.key cluster/roster.json format lock reserve\]$`, files))
 }
 
 // checkDrain stops a broker, which must send its clients away one after the other.
@@ -191,9 +192,9 @@ func (n *node) checkDrain() {
 	}
 	n.stop()
 	ended.Wait()
-	must(n.t, errors.Join(failures...))
+	require.OK(n.t, errors.Join(failures...))
 	spread := slices.MaxFunc(times, time.Time.Compare).Sub(slices.MinFunc(times, time.Time.Compare))
-	must(n.t, expect(spread > 150*time.Millisecond, "all clients were disconnected within %v", spread))
+	require.OK(n.t, expect(spread > 150*time.Millisecond, "all clients were disconnected within %v", spread))
 }
 
 // checkKeyIsRefused dials the services of storing nodes with the folder of a broker that has stopped.
@@ -201,9 +202,9 @@ func (n *node) checkKeyIsRefused() {
 	t := n.t
 	n.pid.Store(int64(os.Getpid())) // for the proxy
 	c, err := core.Open(core.Config{Dir: filepath.Join(n.data, "cluster"), Log: slog.New(slog.DiscardHandler), Clients: func() map[int]int { return nil }})
-	must(t, err)
+	require.OK(t, err)
 	ln, err := tls.Listen("tcp", "127.0.0.1:0", c.TLS())
-	must(t, err)
+	require.OK(t, err)
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, stop := context.WithCancel(t.Context())
@@ -211,20 +212,20 @@ func (n *node) checkKeyIsRefused() {
 	running.Go(func() { _ = c.Run(ctx, ln) })
 	for group, services := range [][]string{{"front", "https", "welcome", "admin", "raft", "snapshot"}, {"sessions", "engine", "clients"}} {
 		for _, service := range services {
-			await(t, service+" is refused", func() error {
+			require.EventuallyOK(t, timeout, service+" is refused", func() error {
 				briefly, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 				defer cancel()
 				_, err := c.Dial(briefly, group, service)
-				must(t, expect(err != nil, "a broker reaches the service %s", service))
+				require.OK(t, expect(err != nil, "a broker reaches the service %s", service))
 				return matches("a broker may not do this", err)
 			})
 		}
 	}
 	nc, err := c.Dial(ctx, core.Control, "broker-front")
-	must(t, err)
+	require.OK(t, err)
 	var mux rpc.Mux
 	rpc.Method[any, struct{}]("front.configure").Handle(&mux, func(context.Context, any) (struct{}, error) { return struct{}{}, nil })
 	link := rpc.Open(nc, &mux)
 	_, err = rpc.Method[string, any]("keys.get").Call(ctx, link, n.initial.Org)
-	must(t, errors.Join(expect(errors.Is(err, rpc.ErrUnknownMethod), "asking for the key of messages: %v", err), link.Close()))
+	require.OK(t, errors.Join(expect(errors.Is(err, rpc.ErrUnknownMethod), "asking for the key of messages: %v", err), link.Close()))
 }

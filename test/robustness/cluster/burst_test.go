@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -22,7 +23,7 @@ func TestBurstReachesEveryNode(t *testing.T) {
 		var viewers []*conn
 		for _, n := range s.nodes {
 			c := n.client(user.as(topic + n.name()))
-			must(t, c.subscribe(topic, burst.qos))
+			require.OK(t, c.subscribe(topic, burst.qos))
 			viewers = append(viewers, c)
 		}
 		camera := s.nodes[0].client(user.as(topic))
@@ -30,10 +31,10 @@ func TestBurstReachesEveryNode(t *testing.T) {
 			if burst.qos == 0 {
 				camera.send(&mqtt.Publish{Topic: []byte(topic), Payload: []byte(payload(n))})
 			} else {
-				must(t, camera.publish(topic, payload(n), false))
+				require.OK(t, camera.publish(topic, payload(n), false))
 			}
 		}
-		must(t, camera.publish("probe", "x", false))
+		require.OK(t, camera.publish("probe", "x", false))
 		for i, c := range viewers {
 			for n := range burst.count {
 				p, err := next[*mqtt.Publish](c)

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -27,7 +28,7 @@ func TestCatchUp(t *testing.T) {
 	}
 	revoked := control.newUser(user.org)
 	missed := victims{site: s, conns: []*conn{deaf.client(revoked.as(s.name()))}}
-	must(t, missed.conns[0].subscribe("victim", 0))
+	require.OK(t, missed.conns[0].subscribe("victim", 0))
 
 	// One node misses a revocation, and the leader dies before it can tell it.
 	deafLogs, otherLogs := deaf.watchLog(), other.watchLog()
@@ -43,8 +44,8 @@ func TestCatchUp(t *testing.T) {
 	missed.checkLockedOut(s.proxy.heal)
 	for _, c := range fleet {
 		ack, err := next[*mqtt.Ack](c)
-		must(t, err)
-		must(t, expect(ack.Code < 0x80, "PUBACK %+v", ack))
+		require.OK(t, err)
+		require.OK(t, expect(ack.Code < 0x80, "PUBACK %+v", ack))
 	}
 	t.Logf("%d clients were served %v after the kill", len(fleet), time.Since(killed))
 
@@ -74,7 +75,7 @@ func TestLeaderWithOtherSettings(t *testing.T) {
 	control.stop()
 	logs("checks all its clients again.*another release or configuration")
 	_, err := next[*mqtt.Connack](guest) // none comes
-	must(t, matches("DISCONNECT", err))
+	require.OK(t, matches("DISCONNECT", err))
 }
 
 // watchLog returns a function that waits until the node has logged a pattern, from now on.
@@ -82,6 +83,6 @@ func (n *node) watchLog() func(pattern string) {
 	from := len(n.read("log"))
 	return func(pattern string) {
 		n.t.Helper()
-		await(n.t, fmt.Sprint(n, " logs it"), func() error { return matches(pattern, n.read("log")[from:]) })
+		require.EventuallyOK(n.t, timeout, fmt.Sprint(n, " logs it"), func() error { return matches(pattern, n.read("log")[from:]) })
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -74,7 +75,7 @@ func (n *node) connect(p *mqtt.Connect, timeout time.Duration) (*conn, error) {
 func (n *node) client(p *mqtt.Connect) *conn {
 	n.t.Helper()
 	c, err := n.connect(p, timeout)
-	must(n.t, err)
+	require.OK(n.t, err)
 	n.t.Cleanup(func() { c.Close() })
 	return c
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -26,7 +27,7 @@ func TestCommandsOutlastTheirLeader(t *testing.T) {
 	s.served(others...)
 
 	var received []string
-	await(t, "the device has replied to both", func() error {
+	require.EventuallyOK(t, timeout, "the device has replied to both", func() error {
 		device, err := others[0].connect(user.as("device"), timeout)
 		if err != nil {
 			return err
@@ -46,8 +47,8 @@ func TestCommandsOutlastTheirLeader(t *testing.T) {
 		}
 		return device.publish("data/"+user.name, "1", false) // its acknowledgement follows the replies
 	})
-	must(t, matches(`^\[first second\]$`, received))
-	await(t, "both have succeeded", func() error {
+	require.OK(t, matches(`^\[first second\]$`, received))
+	require.EventuallyOK(t, timeout, "both have succeeded", func() error {
 		var list struct{ Items []struct{ Status string } }
 		if err := others[1].do(others[1].token, "GET", org+"/commands", nil, &list); err != nil {
 			return err

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // A replaced reading, a deleted one and a converted unit hold when any node is lost right afterwards.
@@ -23,7 +25,7 @@ func TestCorrectionsOutlastTheirNode(t *testing.T) {
 	load := func(second int, flags ...string) {
 		file := filepath.Join(t.TempDir(), "energy.csv")
 		text := fmt.Sprintf("time,energy\n%d,1000\n%d,%d\n%d,3000\n", start.Unix(), start.Unix()+60, second, start.Unix()+120)
-		must(t, os.WriteFile(file, []byte(text), 0o600))
+		require.OK(t, os.WriteFile(file, []byte(text), 0o600))
 		keepmq(append([]string{"history", "import", file, "--device", "meter:a"}, flags...)...)
 	}
 	load(9999)
@@ -33,7 +35,7 @@ func TestCorrectionsOutlastTheirNode(t *testing.T) {
 	for i, victim := range s.nodes {
 		victim.kill()
 		other := s.nodes[(i+1)%len(s.nodes)]
-		await(t, "another node has the corrected readings", func() error {
+		require.EventuallyOK(t, timeout, "another node has the corrected readings", func() error {
 			var list struct{ Items []struct{ Value float64 } }
 			if err := other.do(s.token, "GET", "/orgs/flats1/readings?device=meter:a&channel=energy", nil, &list); err != nil {
 				return err

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // Every node serves a dashboard's link, and none does once it is revoked.
@@ -25,16 +27,16 @@ func TestDashboardLinksAcrossNodes(t *testing.T) {
 	links := org + "/dashboards/" + dashboard.ID + "/links"
 	others[0].call("POST", links, object{}, &link)
 	address, err := url.Parse(link.URL)
-	must(t, err)
+	require.OK(t, err)
 
 	everyNodeSays := func(want string) {
 		t.Helper()
 		for _, n := range append(others, control) {
 			res, err := web(n.tls).Get("https://" + n.https + address.Path)
-			must(t, err)
+			require.OK(t, err)
 			page, err := io.ReadAll(res.Body)
-			must(t, err)
-			must(t, res.Body.Close())
+			require.OK(t, err)
+			require.OK(t, res.Body.Close())
 			if !strings.Contains(string(page), want) {
 				t.Errorf("%v answers %s without %q", n, res.Status, want)
 			}

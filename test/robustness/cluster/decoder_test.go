@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // The leaders of partitions follow a change of a decoder, and pass on what does not decode.
@@ -18,7 +20,7 @@ func TestDecodersOnLeaders(t *testing.T) {
 	n.keepmq("type", "create", "meter", "--org", user.org, "--events", "meter/{device}")
 	shows := func(path, pattern string) {
 		t.Helper()
-		await(t, path+" shows "+pattern, func() error {
+		require.EventuallyOK(t, timeout, path+" shows "+pattern, func() error {
 			var answer json.RawMessage
 			err := n.do(s.token, "GET", "/orgs/"+user.org+path, nil, &answer)
 			return errors.Join(err, matches(pattern, string(answer)))
@@ -29,10 +31,10 @@ func TestDecodersOnLeaders(t *testing.T) {
 	for _, channel := range []string{"first", "second"} {
 		n.keepmq("type", "decoder", "set", "meter", "--org", user.org, "--layout", channel+":u16be")
 		for i := range 4 {
-			must(t, c.publish(fmt.Sprint("meter/", i), "\x01\x02", false))
+			require.OK(t, c.publish(fmt.Sprint("meter/", i), "\x01\x02", false))
 			shows(fmt.Sprintf("/readings?device=meter:%d&channel=%s", i, channel), `"value":258`)
 		}
 	}
-	must(t, c.publish("meter/1", "\xfe", false))
+	require.OK(t, c.publish("meter/1", "\xfe", false))
 	shows("/types/meter/decoder/failures", `too short.*"hex":"fe"`)
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 )
@@ -103,7 +104,7 @@ func (s *site) failReplica(kind replicaFile, calls string, leads, once bool) {
 	}
 	witness := s.except(n)[0]
 	fault := fixture.Inject(s.t, n.cmd.Process.Pid, calls, kind.files(filepath.Join(n.data, "cluster", fmt.Sprint(group))), once)
-	await(s.t, "the fault has happened", func() error {
+	require.EventuallyOK(s.t, timeout, "the fault has happened", func() error {
 		kind.cause(witness)
 		return expect(fault.Hit(), "no call has failed")
 	})
@@ -112,7 +113,7 @@ func (s *site) failReplica(kind replicaFile, calls string, leads, once bool) {
 	})
 	fault.End()
 	if n.hasExited() {
-		must(s.t, expect(n.exitCode() == 1, "%v has ended with status %d", n, n.exitCode()))
+		require.OK(s.t, expect(n.exitCode() == 1, "%v has ended with status %d", n, n.exitCode()))
 		n.start()
 	}
 	s.healthy()
@@ -124,10 +125,10 @@ func (s *site) checkAlarm(org string) {
 	s.t.Helper()
 	n, rule := s.nodes[0], s.name()
 	above := 1000 * s.serial
-	await(s.t, "the rule is made", func() error {
+	require.EventuallyOK(s.t, timeout, "the rule is made", func() error {
 		return n.do(n.token, "POST", "/orgs/"+org+"/alarm-rules", object{"name": rule, "channel": "value", "above": above}, nil)
 	})
-	await(s.t, "the reading is taken", func() error {
+	require.EventuallyOK(s.t, timeout, "the reading is taken", func() error {
 		c, err := n.connect(s.users[0].as("freezer"), timeout)
 		if err != nil {
 			return err
@@ -149,8 +150,8 @@ func (n *node) awaitAlert(rule, subject, state string) {
 		}
 		return expect(slices.Contains(list.Items, alert{rule, subject, state}), "%+v", list.Items)
 	}
-	if retry(check) != nil { // a node counts as down only after half a minute
-		await(n.t, rule+" is "+state, check)
+	if require.Retry(timeout, check) != nil { // a node counts as down only after half a minute
+		require.EventuallyOK(n.t, timeout, rule+" is "+state, check)
 	}
 }
 

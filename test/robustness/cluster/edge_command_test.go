@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // Commands and their replies follow an agent's link to the next control node.
@@ -21,10 +23,10 @@ func TestEdgeCommandAcrossNodes(t *testing.T) {
 	agent := exec.CommandContext(t.Context(), through.program, "edge", "--server", "https://"+through.https, "--broker", through.mqtt,
 		"--ca", s.initial.CAFile, "--dir", t.TempDir(), "--token-stdin")
 	agent.Stdin = strings.NewReader(enrolment.Token + "\n")
-	must(t, agent.Start())
+	require.OK(t, agent.Start())
 	t.Cleanup(func() { _ = agent.Wait() })
 	replies := func(pattern string) {
-		await(t, "the agent replies "+pattern, func() error {
+		require.EventuallyOK(t, timeout, "the agent replies "+pattern, func() error {
 			out, _ := through.run("command", "list", "gw", "--org", org) // it fails during the election
 			return matches(pattern, out)
 		})
@@ -32,7 +34,7 @@ func TestEdgeCommandAcrossNodes(t *testing.T) {
 	replies("runs without --writable")
 	s.outage("control node killed", control.kill, others...)
 	s.setNodes(others)
-	await(t, "the next command is queued", func() error {
+	require.EventuallyOK(t, timeout, "the next command is queued", func() error {
 		_, err := through.run("command", "send", "gw", "reboot", "--org", org)
 		return err
 	})

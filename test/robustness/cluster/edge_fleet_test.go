@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // A fleet that loses the control node between two phases goes on under the next.
@@ -12,7 +14,7 @@ func TestEdgeFleetAcrossNodes(t *testing.T) {
 	others := s.except(control)
 	through := others[0]
 	shows := func(pattern string) {
-		await(t, "the fleet shows "+pattern, func() error {
+		require.EventuallyOK(t, timeout, "the fleet shows "+pattern, func() error {
 			out, _ := through.run("edge", "fleet", "status", "sensors", "--org", org) // it fails during the election
 			return matches(pattern, out)
 		})

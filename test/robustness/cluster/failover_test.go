@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/cluster/sharded"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -38,12 +39,12 @@ func TestFailoverPause(t *testing.T) {
 	var first time.Duration
 	for text := range strings.SplitSeq(*failoverSizes, ",") {
 		size, err := strconv.Atoi(text)
-		must(t, err)
+		require.OK(t, err)
 		f.add(s.registerFleet(size-f.size), fronts...)
 		var waits []time.Duration
 		for range *failoverKills {
 			s.nodes[0].cluster("balance")
-			must(t, expect(s.leader(group) == leader, "%v has not got the group back", leader))
+			require.OK(t, expect(s.leader(group) == leader, "%v has not got the group back", leader))
 			waits = append(waits, f.longestWait(leader, group))
 			leader.start()
 			s.healthy()
@@ -62,7 +63,7 @@ func (f *fleet) longestWait(leader *node, group int) time.Duration {
 	f.await("events flow", func(t tally) bool { return t.Acknowledged > before.Acknowledged+int(*fleetRate) })
 	leader.kill()
 	after := f.awaitAcknowledged()
-	must(f.t, expect(len(after.Cuts)+after.Refused == 0, "clients were disconnected or refused: %+v", after))
+	require.OK(f.t, expect(len(after.Cuts)+after.Refused == 0, "clients were disconnected or refused: %+v", after))
 	f.t.Logf("%v led group %d, and control: %t; the longest wait was %v", leader, group, ledControl, after.LongestWait)
 	return after.LongestWait.Round(10 * time.Millisecond)
 }
@@ -77,9 +78,9 @@ func TestClientsAreBalanced(t *testing.T) {
 	s.nodes[0].status("all are counted", func(c health.Cluster) bool { return c.Nodes[0].Clients+c.Nodes[1].Clients == f.size })
 
 	f.start(round{Channel: "moving", Times: 5, Rate: 100})
-	must(t, matches(`balanced. Disconnected: (18|19|20)\. .* (18|19|20) on node 3`, s.nodes[0].cluster("balance", "--clients", "--rate", "10")))
+	require.OK(t, matches(`balanced. Disconnected: (18|19|20)\. .* (18|19|20) on node 3`, s.nodes[0].cluster("balance", "--clients", "--rate", "10")))
 	after := f.await("all are back", func(t tally) bool { return t.Connected == f.size && t.Acknowledged == f.sent })
-	must(t, expect(after.Forgotten+after.Refused == 0, "%+v", after))
+	require.OK(t, expect(after.Forgotten+after.Refused == 0, "%+v", after))
 	f.awaitRecorded(s.nodes[0], "moving")
-	must(t, matches(`"disconnected": ?0`, s.nodes[0].cluster("balance", "--clients", "--json")))
+	require.OK(t, matches(`"disconnected": ?0`, s.nodes[0].cluster("balance", "--clients", "--json")))
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
@@ -130,7 +131,7 @@ func (n *node) leaveWills() (check func(through *node)) {
 	return func(through *node) {
 		for _, user := range n.users {
 			c := through.client(user.as("heir"))
-			must(n.t, errors.Join(c.subscribe(name, 0), c.receives("gone"), c.Close()))
+			require.OK(n.t, errors.Join(c.subscribe(name, 0), c.receives("gone"), c.Close()))
 		}
 	}
 }
@@ -157,12 +158,12 @@ func (s *site) crashAll() {
 
 func (n *node) checkMinority() {
 	const why = `no majority: this node reaches [01] of \d`
-	await(n.t, "a minority says so over MQTT", func() error {
+	require.EventuallyOK(n.t, timeout, "a minority says so over MQTT", func() error {
 		_, err := n.connect(n.users[0].as("minority"), timeout)
-		must(n.t, expect(err != nil, "%v accepts a client without a majority", n))
+		require.OK(n.t, expect(err != nil, "%v accepts a client without a majority", n))
 		return matches("CONNACK 0x88: "+why, err)
 	})
-	must(n.t, matches("503.*"+why, n.do(n.token, "GET", "/orgs", nil, nil)))
+	require.OK(n.t, matches("503.*"+why, n.do(n.token, "GET", "/orgs", nil, nil)))
 	n.doctorSays(why)
 }
 
@@ -247,7 +248,7 @@ func (s *site) starveAll() {
 	for _, n := range s.nodes {
 		defer n.fillDisk()()
 	}
-	await(s.t, "messages are refused", func() error {
+	require.EventuallyOK(s.t, timeout, "messages are refused", func() error {
 		return expect(c.publish("bulk", strings.Repeat("x", 120<<10), true) != nil, "acknowledged")
 	})
 	s.nodes[0].doctorSays(`(?s)(has only \d+ MiB.*){3}`)
@@ -258,7 +259,7 @@ func (n *node) bulk(user account, mib int) {
 	c := n.client(user.as("bulk"))
 	defer c.Close()
 	for range 9 * mib {
-		must(n.t, c.publish("bulk", strings.Repeat("x", 120<<10), true))
+		require.OK(n.t, c.publish("bulk", strings.Repeat("x", 120<<10), true))
 	}
 }
 

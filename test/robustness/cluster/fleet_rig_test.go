@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // generatorSize is the most devices in one generator.
@@ -44,9 +46,9 @@ func (s *site) registerFleet(size int) (logins []deviceLogin) {
 			Items []struct{ ID, Token, Problem string }
 		}
 		s.nodes[0].call("POST", "/orgs/"+s.initial.Org+"/device-imports", object{"devices": devices, "no_scram": true}, &made)
-		must(s.t, expect(len(made.Items) == len(devices), "%d devices were imported", len(made.Items)))
+		require.OK(s.t, expect(len(made.Items) == len(devices), "%d devices were imported", len(made.Items)))
 		for _, d := range made.Items {
-			must(s.t, expect(d.Token != "", "%s: %s", d.ID, d.Problem))
+			require.OK(s.t, expect(d.Token != "", "%s: %s", d.ID, d.Problem))
 			logins = append(logins, deviceLogin{"d:" + s.initial.Org + ":sensor:" + d.ID, d.Token})
 		}
 	}
@@ -82,17 +84,17 @@ func (f *fleet) add(logins []deviceLogin, brokers ...*node) {
 
 func (s *site) startGenerator(part fleetPart) generatorProcess {
 	program, err := os.Executable()
-	must(s.t, err)
+	require.OK(s.t, err)
 	cmd := exec.Command(program)
 	cmd.Env, cmd.Stderr = append(os.Environ(), generatorVariable+"=1", "GOMAXPROCS=1"), os.Stderr
 	in, err := cmd.StdinPipe()
-	must(s.t, err)
+	require.OK(s.t, err)
 	out, err := cmd.StdoutPipe()
-	must(s.t, err)
-	must(s.t, cmd.Start())
+	require.OK(s.t, err)
+	require.OK(s.t, cmd.Start())
 	g := generatorProcess{size: len(part.Logins), in: json.NewEncoder(in), out: json.NewDecoder(out)}
-	g.stop = func() { must(s.t, errors.Join(in.Close(), cmd.Wait())) }
-	must(s.t, g.in.Encode(part))
+	g.stop = func() { require.OK(s.t, errors.Join(in.Close(), cmd.Wait())) }
+	require.OK(s.t, g.in.Encode(part))
 	return g
 }
 
@@ -111,9 +113,9 @@ func (f *fleet) start(r round) tally {
 		part.Rate = r.Rate * float64(g.size) / float64(f.size)
 		part.Events = r.Times*g.size + r.Events*g.size/f.size
 		f.sent += part.Events
-		must(f.t, g.in.Encode(part))
+		require.OK(f.t, g.in.Encode(part))
 		var t tally
-		must(f.t, g.out.Decode(&t))
+		require.OK(f.t, g.out.Decode(&t))
 		sum.Connected += t.Connected
 		sum.Acknowledged += t.Acknowledged
 		sum.Forgotten += t.Forgotten
@@ -127,12 +129,12 @@ func (f *fleet) start(r round) tally {
 	return sum
 }
 
-// poll is await with a longer timeout for a larger fleet.
+// poll calls try at a fixed interval until it succeeds. A larger fleet gets a longer timeout.
 func (f *fleet) poll(what string, every time.Duration, try func() error) {
 	f.t.Helper()
 	deadline := time.Now().Add(2*timeout + time.Duration(f.size)*10*time.Millisecond)
 	for err := try(); err != nil; err = try() {
-		must(f.t, expect(time.Now().Before(deadline), "waiting until %s: %v", what, err))
+		require.OK(f.t, expect(time.Now().Before(deadline), "waiting until %s: %v", what, err))
 		time.Sleep(every)
 	}
 }
@@ -172,27 +174,27 @@ func (f *fleet) awaitRecorded(through *node, channel string) {
 func (n *node) processorTime() time.Duration {
 	clock := ^int32(n.pid.Load())<<3 | 2 // as clock_getcpuclockid(3) makes it
 	var used unix.Timespec
-	must(n.t, unix.ClockGettime(clock, &used))
+	require.OK(n.t, unix.ClockGettime(clock, &used))
 	return time.Duration(used.Nano())
 }
 
 // transferredBytes returns what the process has read and written, on sockets and files.
 func (n *node) transferredBytes() int64 {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", n.pid.Load()))
-	must(n.t, err)
+	require.OK(n.t, err)
 	var read, written int64
 	_, err = fmt.Sscanf(string(text), "rchar: %d\nwchar: %d", &read, &written)
-	must(n.t, err)
+	require.OK(n.t, err)
 	return read + written
 }
 
 func residentBytes(nodes []*node) (sum int) {
 	for _, n := range nodes {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", n.pid.Load()))
-		must(n.t, err)
+		require.OK(n.t, err)
 		var size, resident int
 		_, err = fmt.Sscan(string(text), &size, &resident)
-		must(n.t, err)
+		require.OK(n.t, err)
 		sum += resident * os.Getpagesize()
 	}
 	return sum

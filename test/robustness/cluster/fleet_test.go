@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/sharded"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -117,7 +118,7 @@ func (f *fleet) doublePartitions() {
 		return expect(err == nil && !now.Changing && now.Partitions > int64(*fleetPartitions), "%+v, %v", now, err)
 	})
 	took := time.Since(began)
-	must(f.t, <-patched)
+	require.OK(f.t, <-patched)
 	after := f.await("all is acknowledged", func(t tally) bool { return t.Acknowledged == f.sent })
 	f.t.Logf("the change took %v; the longest wait for a PUBACK was %v", took, after.LongestWait)
 	for _, channel := range channels {
@@ -126,7 +127,7 @@ func (f *fleet) doublePartitions() {
 	f.t.Logf("the changes in control's log: %s", regexp.MustCompile(`partitions=\d+ pause=\S+`).FindAllString(f.leader(0).read("log"), -1))
 	after = f.await("all are connected", func(t tally) bool { return t.Connected == f.size })
 	undisturbed := maps.Equal(before.Cuts, after.Cuts) && after.Refused == before.Refused && after.Forgotten == 0
-	must(f.t, expect(undisturbed, "before the change: %+v; after it: %+v", before, after))
+	require.OK(f.t, expect(undisturbed, "before the change: %+v; after it: %+v", before, after))
 }
 
 // logGrowth reports how the logs grow in a minute of reporting.
@@ -170,7 +171,7 @@ func (f *fleet) checkCutOnly(broker *node) {
 	f.t.Helper()
 	t := f.await("the round ends", func(t tally) bool { return t.Acknowledged == f.sent || len(t.Cuts) > 1 })
 	delete(t.Cuts, broker.mqtt)
-	must(f.t, expect(len(t.Cuts) == 0, "clients of other brokers were cut off: %+v", t))
+	require.OK(f.t, expect(len(t.Cuts) == 0, "clients of other brokers were cut off: %+v", t))
 	f.t.Logf("%d events are acknowledged, after %d refusals", t.Acknowledged, t.Refused)
 }
 

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"net/url"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // Each event has n = 1. So a running total that has doubled or skipped one differs from the number of readings.
@@ -19,7 +21,7 @@ func TestRunningTotalAcrossChangesOfLeader(t *testing.T) {
 	for _, victim := range []*node{control, others[1]} {
 		f.start(round{Channel: "n", Times: 15, Rate: 100})
 		before := f.start(round{}).Acknowledged
-		await(t, "some events are acknowledged", func() error { return expect(f.start(round{}).Acknowledged > before+90, "too few") })
+		require.EventuallyOK(t, timeout, "some events are acknowledged", func() error { return expect(f.start(round{}).Acknowledged > before+90, "too few") })
 		victim.kill()
 		f.awaitAcknowledged()
 		victim.start()
@@ -37,7 +39,7 @@ func TestRunningTotalAcrossChangesOfLeader(t *testing.T) {
 			}
 		}
 		door.call("GET", "/orgs/"+org+"/prometheus/api/v1/query?query="+url.QueryEscape("sum("+query+")"), nil, &answer)
-		must(t, expect(len(answer.Data.Result) == 1, "%s has no result", query))
+		require.OK(t, expect(len(answer.Data.Result) == 1, "%s has no result", query))
 		return answer.Data.Result[0].Value[1].String()
 	}
 	readings, values, total := sum("count_over_time(n[1h])"), sum("count_over_time(total[1h])"), sum("max_over_time(total[1h])")

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strconv"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // A group is filled across a change of leader. It is large enough to reach the brokers apart from the grants,
@@ -27,7 +29,7 @@ func TestLargeGroup(t *testing.T) {
 	control.call("POST", org+"/groups", object{"id": "north", "where": `metadata.region = "north"`}, nil)
 	control.kill()
 	s.served(others...)
-	await(t, "the group is filled", func() error {
+	require.EventuallyOK(t, timeout, "the group is filled", func() error {
 		var group struct {
 			State   string
 			Devices int
@@ -41,19 +43,19 @@ func TestLargeGroup(t *testing.T) {
 	for i, n := range others {
 		app := n.client(account{Username: key.Key, Password: key.Token}.as(fmt.Sprint("a:meters:", i)))
 		event := fmt.Sprintf("iot-2/type/t/id/%d/evt/e/fmt/json", i)
-		must(t, app.publish(event, "1", false))
-		await(t, "the device has been seen", func() error {
+		require.OK(t, app.publish(event, "1", false))
+		require.EventuallyOK(t, timeout, "the device has been seen", func() error {
 			var found object
 			err := n.do(n.token, "GET", fmt.Sprint(org, "/devices?limit=1&prefix=", i), nil, &found)
 			return errors.Join(err, matches("last_seen", found))
 		})
 		n.call("PATCH", fmt.Sprint(org, "/devices/t/", i), object{"metadata": object{"region": "south"}}, nil)
-		await(t, "the client has lost the device", func() error {
+		require.EventuallyOK(t, timeout, "the client has lost the device", func() error {
 			return expect(app.publish(event, "2", false) != nil, "it may still publish")
 		})
-		must(t, app.publish("iot-2/type/t/id/5000/evt/e/fmt/json", "3", false))
+		require.OK(t, app.publish("iot-2/type/t/id/5000/evt/e/fmt/json", "3", false))
 	}
-	await(t, "the organisation, which is too large for one transaction, is deleted", func() error {
+	require.EventuallyOK(t, timeout, "the organisation, which is too large for one transaction, is deleted", func() error {
 		return matches("not found", others[0].do(others[0].token, "DELETE", org, nil, nil))
 	})
 	control.start()
@@ -80,17 +82,17 @@ func TestLimitedGatewayOnEveryNode(t *testing.T) {
 	control.call("POST", org+"/invitations", object{"email": "a@example.com", "role": "owner", "limited": true, "groups": []string{"north"}}, &invitation)
 	control.call("POST", "/join", object{"code": invitation.Code, "name": "North"}, &customer)
 	for range 2 { // the second deletes the limit of the first
-		must(t, control.do(customer.Token, "POST", org+"/devices/hub/h/token", object{}, &hub))
+		require.OK(t, control.do(customer.Token, "POST", org+"/devices/hub/h/token", object{}, &hub))
 	}
 	control.kill()
 	s.served(others...)
 	for i, n := range others {
 		gateway := n.client(account{Username: "use-token-auth", Password: hub.Token}.as("g:meters:hub:h"))
 		event := fmt.Sprintf("iot-2/type/t/id/%d/evt/e/fmt/json", i)
-		must(t, gateway.publish(event, "1", false))
+		require.OK(t, gateway.publish(event, "1", false))
 		out := n.keepmq("device", "set", fmt.Sprint("t:", i), "--metadata", `{"region": "south"}`, "--org", "meters")
-		must(t, matches("Warning: gateway hub:h cannot act for", out))
-		await(t, "the gateway has lost the device", func() error {
+		require.OK(t, matches("Warning: gateway hub:h cannot act for", out))
+		require.EventuallyOK(t, timeout, "the gateway has lost the device", func() error {
 			return expect(gateway.publish(event, "2", false) != nil, "it may still publish")
 		})
 	}
@@ -119,8 +121,8 @@ func TestRestoreOfALargeOrganisation(t *testing.T) {
 	others := s.except(control)
 	control.kill()
 	s.served(others...)
-	await(t, "the next leader has the restored device", func() error {
+	require.EventuallyOK(t, timeout, "the next leader has the restored device", func() error {
 		return others[0].do(others[0].token, "GET", org+"/devices/t/7", nil, new(object))
 	})
-	must(t, matches(`^1200\n`, others[0].keepmq("device", "list", "--count", "--org", "meters")))
+	require.OK(t, matches(`^1200\n`, others[0].keepmq("device", "list", "--count", "--org", "meters")))
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 )
 
@@ -38,10 +39,10 @@ func TestReplicasMoveUnderClients(t *testing.T) {
 	h.disturb("it was removed", dying, func() {
 		first.cluster("remove", fmt.Sprint(dying.id))
 	})
-	must(t, matches(`(?s)cluster.set.*cluster.place.*from node 2 to node`, first.keepmq("audit", "export")))
+	require.OK(t, matches(`(?s)cluster.set.*cluster.place.*from node 2 to node`, first.keepmq("audit", "export")))
 	s.finish()
 	s.balanceLeaders()
-	must(t, matches(`0 +control +\d \d \d +- +- +-`, first.cluster("verify")))
+	require.OK(t, matches(`0 +control +\d \d \d +- +- +-`, first.cluster("verify")))
 }
 
 func TestDamagedReplicaIsReportedAndRepaired(t *testing.T) {
@@ -51,13 +52,13 @@ func TestDamagedReplicaIsReportedAndRepaired(t *testing.T) {
 	other := s.except(leader)[0]
 	other.keepmq("artifact", "push", "firmware", "1", s.file("firmware", firmware), "--org", org)
 	stored, err := filepath.Glob(filepath.Join(leader.data, "cluster/0/state-*/artifacts", org, "*"))
-	must(t, errors.Join(err, expect(len(stored) == 1, "the leader has %v", stored)))
-	must(t, os.WriteFile(stored[0], []byte("rotten"), 0o600))
+	require.OK(t, errors.Join(err, expect(len(stored) == 1, "the leader has %v", stored)))
+	require.OK(t, os.WriteFile(stored[0], []byte("rotten"), 0o600))
 
 	other.refuses(fmt.Sprintf(`0 +control +\d \d +%d `, leader.id), "verify")
 	other.status("the replica is replaced", func(c health.Cluster) bool { return len(c.Problems) == 0 && c.Groups[0].Leader != leader.id })
 	other.cluster("verify")
-	must(t, matches("cluster.damaged", other.keepmq("alert", "list", "--json", "--org", org)))
-	must(t, matches("cluster.repair", other.keepmq("audit", "export")))
+	require.OK(t, matches("cluster.damaged", other.keepmq("alert", "list", "--json", "--org", org)))
+	require.OK(t, matches("cluster.repair", other.keepmq("audit", "export")))
 	leader.keepmq("artifact", "pull", "firmware@1", "--out", filepath.Join(s.home, s.name()), "--org", org)
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -35,22 +36,22 @@ func TestHandoverAcrossNodes(t *testing.T) {
 	for i, n := range others {
 		old := login()
 		c := n.client(old)
-		must(t, c.publish(event, `{"tenant": "`+customers[i]+`"}`, false))
+		require.OK(t, c.publish(event, `{"tenant": "`+customers[i]+`"}`, false))
 		others[0].call("POST", org+"/devices/meter/m/handovers", object{"to": customers[i+1], "new_credentials": true}, &device)
 		handedOver := time.Now()
 		_, _ = next[*mqtt.Connack](c) // none comes
 		s.within(maxRevocation, handedOver, "handed over: disconnected")
 		for _, n := range s.nodes {
 			_, err := n.connect(old, timeout)
-			must(t, expect(err != nil, "%v accepts the old token", n))
+			require.OK(t, expect(err != nil, "%v accepts the old token", n))
 		}
 	}
-	must(t, others[0].client(login()).publish(event, `{"tenant": "cy"}`, false))
+	require.OK(t, others[0].client(login()).publish(event, `{"tenant": "cy"}`, false))
 
 	control.kill()
 	s.served(others...)
 	for _, name := range customers {
-		await(t, name+" has her reading, and no other", func() error {
+		require.EventuallyOK(t, timeout, name+" has her reading, and no other", func() error {
 			var readings struct{ Items []struct{ Text string } }
 			if err := others[1].do(tokens[name], "GET", org+"/readings?channel=tenant&device=m", nil, &readings); err != nil {
 				return err

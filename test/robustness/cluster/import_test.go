@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // An import that one node has started goes on through the others, also when the first is gone.
@@ -19,13 +21,13 @@ func TestImportAcrossNodes(t *testing.T) {
 		row := fmt.Sprintf("%s,%s,n,%d", at.Add(time.Duration(value)*time.Second).Format(time.RFC3339), device, value)
 		return n.do(n.token, "POST", path+"/"+started.ID+"/batches", object{"csv": row}, nil)
 	}
-	must(t, send(s.nodes[1], 1))
+	require.OK(t, send(s.nodes[1], 1))
 	s.outage("first node killed", first.kill, s.except(first)...)
 	s.setNodes(s.except(first))
 	for i, n := range s.nodes {
-		await(t, "a batch is stored", func() error { return send(n, i+2) })
+		require.EventuallyOK(t, timeout, "a batch is stored", func() error { return send(n, i+2) })
 	}
-	must(t, matches("more than the import announced", send(s.nodes[0], 4)))
+	require.OK(t, matches("more than the import announced", send(s.nodes[0], 4)))
 	s.nodes[1].checkReadings(`^\[\{1\} \{2\} \{3\}\]$`)
 }
 

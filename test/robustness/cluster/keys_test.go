@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/replica"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -33,7 +34,7 @@ func (n *node) retain(name string) {
 	n.t.Helper()
 	for _, user := range n.users {
 		c := n.client(user.as("writer"))
-		must(n.t, errors.Join(c.publish(name, "kept "+name, true), c.Close()))
+		require.OK(n.t, errors.Join(c.publish(name, "kept "+name, true), c.Close()))
 	}
 }
 
@@ -43,7 +44,7 @@ func (n *node) checkRetained(names ...string) {
 		for _, name := range names {
 			c := n.client(user.as("reader"))
 			got, err := c.retained(name)
-			must(n.t, errors.Join(err, matches("^kept "+name+"$", got), c.Close()))
+			require.OK(n.t, errors.Join(err, matches("^kept "+name+"$", got), c.Close()))
 		}
 	}
 }
@@ -52,7 +53,7 @@ func (n *node) checkRetained(names ...string) {
 func (n *node) fails(why string, args ...string) {
 	n.t.Helper()
 	out, err := n.run(args...)
-	must(n.t, errors.Join(expect(err != nil, "keepmq %v succeeded", args), matches(why, out)))
+	require.OK(n.t, errors.Join(expect(err != nil, "keepmq %v succeeded", args), matches(why, out)))
 }
 
 func TestKeysOfOneServer(t *testing.T) {
@@ -64,13 +65,13 @@ func TestKeysOfOneServer(t *testing.T) {
 	n.keepmq("backup", "key")
 	n.keepmq("backup", "create", "--to", place)
 	plainFile, err := os.ReadFile(filepath.Join(n.data, "master.key"))
-	must(t, err)
+	require.OK(t, err)
 	ending, _ := vault.Post("auth/token/create", vaulttest.Object{"policies": []string{"server"}, "explicit_max_ttl": "2h"})["auth"].(vaulttest.Object)
-	must(t, os.WriteFile(vault.TokenFile, fmt.Append(nil, ending["client_token"]), 0o600))
+	require.OK(t, os.WriteFile(vault.TokenFile, fmt.Append(nil, ending["client_token"]), 0o600))
 	out := n.keepmq("key", "protect", "--vault", vault.URL, "--name", "keepmq")
-	must(t, matches(`Warning: .*has a fixed end`, out))
-	must(t, matches(`(?s)generation 2.*Protected by: +the key transit/keepmq.*not encrypted again`, out))
-	must(t, matches(`Generation: +3`, n.keepmq("key", "rotate", "--org", s.users[0].org)))
+	require.OK(t, matches(`Warning: .*has a fixed end`, out))
+	require.OK(t, matches(`(?s)generation 2.*Protected by: +the key transit/keepmq.*not encrypted again`, out))
+	require.OK(t, matches(`Generation: +3`, n.keepmq("key", "rotate", "--org", s.users[0].org)))
 	n.keepmq("restore", "--from", place, "--org", s.users[0].org, "--yes")
 	n.retain("protected")
 	n.keepmq("backup", "create")
@@ -86,11 +87,11 @@ func TestKeysOfOneServer(t *testing.T) {
 	n.fails("waiting for its key service", "welcome", "--data", n.data)
 	for path, want := range map[string]int{"/healthz": http.StatusOK, "/readyz": http.StatusServiceUnavailable} {
 		got, err := n.probeStatus(path)
-		must(t, errors.Join(err, expect(got == want, "%s answers %d", path, got)))
+		require.OK(t, errors.Join(err, expect(got == want, "%s answers %d", path, got)))
 	}
 
 	restored := s.newNode()
-	must(t, matches("master key is a plain file here", n.keepmq("restore", "--from", place, "--data", restored.data)))
+	require.OK(t, matches("master key is a plain file here", n.keepmq("restore", "--from", place, "--data", restored.data)))
 	restored.start()
 	restored.ready()
 	restored.checkRetained("plain", "protected")
@@ -100,7 +101,7 @@ func TestKeysOfOneServer(t *testing.T) {
 	n.ready()
 	n.checkRetained("plain", "protected", "outage")
 	n.keepmq("key", "status")
-	must(t, matches("file permissions only", n.keepmq("key", "protect", "--file")))
+	require.OK(t, matches("file permissions only", n.keepmq("key", "protect", "--file")))
 	vault.Seal()
 	n.stop()
 	n.start()
@@ -112,10 +113,10 @@ func TestKeysOfOneServer(t *testing.T) {
 // master key from before it was protected.
 func (n *node) checkCopyIsUseless(plainFile []byte) {
 	data := filepath.Join(n.t.TempDir(), "data")
-	must(n.t, exec.Command("cp", "-a", n.data, data).Run())
+	require.OK(n.t, exec.Command("cp", "-a", n.data, data).Run())
 	serve := []string{"serve", "--data", data, "--mqtt", "127.0.0.1:0", "--https", "127.0.0.1:0"}
 	n.fails("cannot unlock the master key.*VAULT_ADDR is not set", serve...)
-	must(n.t, os.WriteFile(filepath.Join(data, "master.key"), plainFile, 0o600))
+	require.OK(n.t, os.WriteFile(filepath.Join(data, "master.key"), plainFile, 0o600))
 	n.fails("does not open the stored keys", serve...)
 }
 
@@ -130,7 +131,7 @@ func TestRotationSurvivesKillsAndAFullDisk(t *testing.T) {
 	s.startLoad()
 	size := func() int64 {
 		info, err := os.Stat(file)
-		must(t, err) // at no moment is it missing
+		require.OK(t, err) // at no moment is it missing
 		return info.Size()
 	}
 	// The kills come at once after the file has changed, and later and later around the commit.
@@ -138,7 +139,7 @@ func TestRotationSurvivesKillsAndAFullDisk(t *testing.T) {
 		before, ended := size(), make(chan error, 1)
 		go func() { ended <- n.do(n.token, "POST", "/server/keys/rotate", nil, nil) }()
 		for began := time.Now(); size() == before; time.Sleep(50 * time.Microsecond) {
-			must(t, expect(time.Since(began) < timeout, "the master key does not change"))
+			require.OK(t, expect(time.Since(began) < timeout, "the master key does not change"))
 		}
 		time.Sleep(time.Duration(round*round) * 500 * time.Microsecond)
 		n.kill()
@@ -151,7 +152,7 @@ func TestRotationSurvivesKillsAndAFullDisk(t *testing.T) {
 
 	if os.Geteuid() == 0 {
 		free := n.fillDisk()
-		await(t, "the disk is full", func() error {
+		require.EventuallyOK(t, timeout, "the disk is full", func() error {
 			return matches("was not changed.*no space", n.do(n.token, "POST", "/server/keys/rotate", nil, nil))
 		})
 		n.kill()
@@ -181,7 +182,7 @@ func TestKeysOfACluster(t *testing.T) {
 	s.served(s.nodes...)
 	s.nodes[0].fails(fmt.Sprintf("nothing was changed: %v .*does not answer", removed), "key", "rotate")
 	s.nodes[0].cluster("remove", "3")
-	await(t, "the rotation is accepted", func() error {
+	require.EventuallyOK(t, timeout, "the rotation is accepted", func() error {
 		_, err := s.nodes[1].run("key", "protect", "--vault", vault.URL, "--name", "keepmq")
 		return err
 	})
@@ -189,9 +190,9 @@ func TestKeysOfACluster(t *testing.T) {
 
 	joined := s.join()
 	protection, err := keyring.ReadProtection(joined.data)
-	must(t, errors.Join(err, expect(protection.Kind == keyring.Vault, "the new node's master key: %v", protection)))
+	require.OK(t, errors.Join(err, expect(protection.Kind == keyring.Vault, "the new node's master key: %v", protection)))
 	leader := s.leader(0)
-	must(t, matches(`(Unlocks on: +node.*\n){3}`, joined.keepmq("key", "status")))
+	require.OK(t, matches(`(Unlocks on: +node.*\n){3}`, joined.keepmq("key", "status")))
 	vault.Seal()
 	leader.kill()
 	others := s.except(leader)
@@ -207,7 +208,7 @@ func TestKeysOfACluster(t *testing.T) {
 	// A backup has the messages as they were sealed.
 	place, copied := t.TempDir(), filepath.Join(t.TempDir(), "data")
 	joined.keepmq("backup", "key")
-	await(t, "a backup is made", func() error { // a group that moves to another node ends one
+	require.EventuallyOK(t, timeout, "a backup is made", func() error { // a group that moves to another node ends one
 		_, err := joined.run("backup", "create", "--to", place, "--take-over")
 		return err
 	})
@@ -217,7 +218,7 @@ func TestKeysOfACluster(t *testing.T) {
 
 func openRing(t *testing.T, keyDir, database string) (*keyring.Ring, error) {
 	db, err := sqlite.Open(t.Context(), database)
-	must(t, err)
+	require.OK(t, err)
 	t.Cleanup(func() { _ = db.Close() })
 	return keyring.Open(t.Context(), keyDir, db)
 }
@@ -226,37 +227,37 @@ func openRing(t *testing.T, keyDir, database string) (*keyring.Ring, error) {
 func (n *node) checkOpensNothingNew(data string) {
 	t, ctx := n.t, n.t.Context()
 	_, err := openRing(t, n.data, filepath.Join(data, "keepmq.db"))
-	must(t, matches("does not open the stored keys", err))
+	require.OK(t, matches("does not open the stored keys", err))
 
 	own, err := filepath.Glob(filepath.Join(n.data, "cluster/0/state-*", replica.DatabaseFile))
-	must(t, errors.Join(err, expect(len(own) == 1, "the databases of %v: %v", n, own)))
+	require.OK(t, errors.Join(err, expect(len(own) == 1, "the databases of %v: %v", n, own)))
 	old, err := openRing(t, n.data, own[0])
-	must(t, err)
+	require.OK(t, err)
 	current, err := openRing(t, data, filepath.Join(data, "keepmq.db"))
-	must(t, err)
+	require.OK(t, err)
 	secret, err := current.Seal("test", []byte("text"))
-	must(t, err)
+	require.OK(t, err)
 	_, err = old.Open("test", secret)
-	must(t, expect(err != nil, "the removed node's installation key opens a new secret"))
+	require.OK(t, expect(err != nil, "the removed node's installation key opens a new secret"))
 
 	for _, user := range n.users {
 		for ring, want := range map[*keyring.Ring]string{current: "kept before,kept after", old: "kept before"} {
 			dir := t.TempDir()
-			must(t, os.CopyFS(dir, os.DirFS(filepath.Join(data, "messages"))))
+			require.OK(t, os.CopyFS(dir, os.DirFS(filepath.Join(data, "messages"))))
 			messages, err := partition.OpenLocal(ctx, embedded.Options{Dir: dir, Log: slog.New(slog.DiscardHandler),
 				Sealer: func(ctx context.Context, org auth.OrgID) (embedded.Sealer, error) { return ring.Sealer(ctx, org) }})
-			must(t, err)
+			require.OK(t, err)
 			var opened []string
 			for _, name := range []string{"before", "after"} {
 				filter, err := topic.ParseFilter(name)
-				must(t, err)
+				require.OK(t, err)
 				for m, err := range messages.Retained(ctx, auth.OrgID(user.org), filter) {
 					if err == nil {
 						opened = append(opened, string(m.Payload))
 					}
 				}
 			}
-			must(t, errors.Join(messages.Close(), matches("^"+want+"$", strings.Join(opened, ","))))
+			require.OK(t, errors.Join(messages.Close(), matches("^"+want+"$", strings.Join(opened, ","))))
 		}
 	}
 }

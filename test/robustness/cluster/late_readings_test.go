@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // The backlog of an outage gives one alarm with its true times, and counts in a total, although leaders are killed during its upload.
@@ -25,7 +27,7 @@ func TestBacklogAcrossChangesOfLeader(t *testing.T) {
 		c := via.client(user.as("shop"))
 		for _, minutes := range ages {
 			payload := fmt.Sprintf(`{"ts": %d, "celsius": %d, "opened": 1}`, now.Unix()-60*int64(minutes), celsius)
-			await(t, "the reading is acknowledged", func() error { return c.publish("room/a", payload, false) })
+			require.EventuallyOK(t, timeout, "the reading is acknowledged", func() error { return c.publish("room/a", payload, false) })
 		}
 		_ = c.Close()
 	}
@@ -39,15 +41,15 @@ func TestBacklogAcrossChangesOfLeader(t *testing.T) {
 		s.healthy()
 	}
 	awaitTotal := func(want string) {
-		await(t, "the total has every reading", func() error {
+		require.EventuallyOK(t, timeout, "the total has every reading", func() error {
 			return matches(`(?s)^[^\n]*\n([^\n]*\n){`+want+`}$`, n.keepmq("history", "export", "room:a", "doors", "--org", "shops1"))
 		})
 	}
 	awaitTotal("7")
 	send(n, 4, 0)
 	awaitTotal("8")
-	must(t, matches(`,8\b[^\n]*\n$`, n.keepmq("history", "export", "room:a", "doors", "--org", "shops1")))
-	await(t, "there is one alarm", func() error {
+	require.OK(t, matches(`,8\b[^\n]*\n$`, n.keepmq("history", "export", "room:a", "doors", "--org", "shops1")))
+	require.EventuallyOK(t, timeout, "there is one alarm", func() error {
 		var list struct {
 			Items []struct{ Raised, Cleared time.Time }
 		}

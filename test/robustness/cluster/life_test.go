@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // TestLifeCycle follows one installation from a single server to a lost majority.
@@ -53,9 +55,9 @@ var firmware = strings.Repeat("firmware", 200_000) // more than one replicated c
 func (n *node) storeData() {
 	for _, user := range n.users {
 		away := n.client(user.resuming("away"))
-		must(n.t, errors.Join(away.subscribe("kept", 1), away.Close()))
+		require.OK(n.t, errors.Join(away.subscribe("kept", 1), away.Close()))
 		c := n.client(user.as("writer"))
-		must(n.t, errors.Join(c.publish("kept", "retained in "+user.org, true), c.publish("kept", "queued", false), c.Close()))
+		require.OK(n.t, errors.Join(c.publish("kept", "retained in "+user.org, true), c.publish("kept", "queued", false), c.Close()))
 	}
 	n.storeVersion("1")
 }
@@ -64,13 +66,13 @@ func (n *node) storeData() {
 func (n *node) storeVersion(version string) {
 	org, d := n.initial.Org, n.initial.Device
 	c := n.client(account{Username: "use-token-auth", Password: d.Token}.as("d:" + org + ":" + d.Type + ":" + d.ID))
-	must(n.t, errors.Join(c.publish("iot-2/evt/status/fmt/json", `{"n":`+version+`}`, false), c.Close()))
+	require.OK(n.t, errors.Join(c.publish("iot-2/evt/status/fmt/json", `{"n":`+version+`}`, false), c.Close()))
 	n.keepmq("artifact", "push", "firmware", version, n.file("firmware", firmware+version), "--org", org)
 	n.checkReadings(`\{` + version + `\}\]$`)
 }
 
 func (n *node) checkReadings(pattern string) {
-	await(n.t, "the history has the readings", func() error {
+	require.EventuallyOK(n.t, timeout, "the history has the readings", func() error {
 		var list struct{ Items []struct{ Value float64 } }
 		err := n.do(n.token, "GET", "/orgs/"+n.initial.Org+"/readings?channel=n&device="+n.initial.Device.ID, nil, &list)
 		return errors.Join(err, matches(pattern, list.Items))
@@ -83,17 +85,17 @@ func (n *node) checkData() {
 	for _, user := range n.users {
 		// The queue comes first: retained publishes a mark with QoS 0, which could overtake it.
 		away := n.client(user.resuming("away"))
-		must(n.t, errors.Join(away.receives("retained in "+user.org), away.receives("queued"), away.Close()))
+		require.OK(n.t, errors.Join(away.receives("retained in "+user.org), away.receives("queued"), away.Close()))
 		c := n.client(user.as("reader"))
 		value, err := c.retained("kept")
-		must(n.t, errors.Join(err, matches("retained in "+user.org, value), c.Close()))
+		require.OK(n.t, errors.Join(err, matches("retained in "+user.org, value), c.Close()))
 	}
 	n.checkReadings(`^\[\{1\} \{2\}\]$`)
 	for _, version := range []string{"1", "2"} {
 		file := filepath.Join(n.home, n.name())
 		n.keepmq("artifact", "pull", "firmware@"+version, "--out", file, "--org", n.initial.Org)
 		content, err := os.ReadFile(file)
-		must(n.t, errors.Join(err, expect(string(content) == firmware+version, "version %s of the artifact has changed", version)))
+		require.OK(n.t, errors.Join(err, expect(string(content) == firmware+version, "version %s of the artifact has changed", version)))
 	}
 }
 
@@ -102,11 +104,11 @@ func (s *site) grow() {
 	first := s.nodes[0]
 	s.startLoad()
 	taken, err := net.Listen("tcp", first.listen)
-	must(s.t, err)
+	require.OK(s.t, err)
 	first.refuses("stays as it was.*cluster.listen", "init")
 	taken.Close()
 	s.load.flows()
-	must(s.t, expect(s.load.disconnects.Load() == 0, "a refused init disconnected clients"))
+	require.OK(s.t, expect(s.load.disconnects.Load() == 0, "a refused init disconnected clients"))
 
 	s.outage("cluster init", func() { first.cluster("init", "--groups", fmt.Sprint(groups)) }, first)
 	first.refuses("already part of a cluster", "init")
@@ -121,19 +123,19 @@ func (s *site) grow() {
 	s.healthy()
 	for _, c := range witnesses {
 		err := c.publish("probe", "x", true)
-		must(s.t, expect(err == nil, "a join disconnected a client: %v", err))
+		require.OK(s.t, expect(err == nil, "a join disconnected a client: %v", err))
 	}
 	s.nodes[2].storeVersion("2")
-	s.outage("balance", func() { must(s.t, matches("moved: [23]", first.cluster("balance"))) }, s.nodes...)
+	s.outage("balance", func() { require.OK(s.t, matches("moved: [23]", first.cluster("balance"))) }, s.nodes...)
 	for _, n := range s.healthy().Nodes {
-		must(s.t, expect(len(n.Leads) == 1 || len(n.Leads) == 2, "after balance, node %d leads %v", n.ID, n.Leads))
+		require.OK(s.t, expect(len(n.Leads) == 1 || len(n.Leads) == 2, "after balance, node %d leads %v", n.ID, n.Leads))
 	}
-	must(s.t, matches("^The cluster is healthy", first.cluster("status")))
+	require.OK(s.t, matches("^The cluster is healthy", first.cluster("status")))
 }
 
 func (n *node) checkRemoved() {
 	n.exitCode()
-	must(n.t, matches("was removed from its cluster", n.read("log")))
+	require.OK(n.t, matches("was removed from its cluster", n.read("log")))
 }
 
 // upgrade restarts one node after the other with the next version.
@@ -144,7 +146,7 @@ func (s *site) upgrade() {
 		s.restart(n)
 		c := s.healthy()
 		mixed := matches("different versions", c.Problems) == nil
-		must(s.t, expect(c.Nodes[i].Version == nextVersion && mixed == (i < 2), "after upgrading %v: %+v", n, c))
+		require.OK(s.t, expect(c.Nodes[i].Version == nextVersion && mixed == (i < 2), "after upgrading %v: %+v", n, c))
 	}
 }
 
@@ -158,7 +160,7 @@ func (s *site) catchUp() {
 	s.served(others...)
 	others[0].bulk(s.users[0], 17)
 	for _, n := range others { // a restart drops the entries that are only in memory
-		await(s.t, "the log is compacted", func() error {
+		require.EventuallyOK(s.t, timeout, "the log is compacted", func() error {
 			info, err := os.Stat(filepath.Join(n.data, "cluster/1/log"))
 			return expect(err == nil && info.Size() < 16<<20, "%v still has its log: %v", n, err)
 		})
@@ -171,7 +173,7 @@ func (s *site) catchUp() {
 	s.token = late.signIn(late.ready().LoginCode)
 	s.healthy()
 	late.cluster("balance")
-	must(s.t, expect(s.leader(1) == late && state() != before, "%v does not lead from a snapshot: %s", late, state()))
+	require.OK(s.t, expect(s.leader(1) == late && state() != before, "%v does not lead from a snapshot: %s", late, state()))
 	late.checkData()
 }
 

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/balancer"
 )
 
@@ -24,31 +25,31 @@ func TestHAProxyClosesOnlyFailedNodes(t *testing.T) {
 	toStopping := balancer.HAProxy(t, "send-proxy-v2", stopping.ports())
 	toFrozen := balancer.HAProxy(t, "send-proxy-v2", frozen.ports())
 	var request, client net.Conn
-	await(t, "a node waits for a message's body", func() (err error) {
+	require.EventuallyOK(t, timeout, "a node waits for a message's body", func() (err error) {
 		request, err = stopping.beginMessage(toStopping.MQTT)
 		return err
 	})
 	t.Cleanup(func() { _ = request.Close() })
-	await(t, "a client connects", func() (err error) {
+	require.EventuallyOK(t, timeout, "a client connects", func() (err error) {
 		client, err = s.clientOf(toFrozen).ConnectApplication("frozen")
 		return err
 	})
 	t.Cleanup(func() { _ = client.Close() })
 
 	stopping.signal(syscall.SIGTERM)
-	await(t, "HAProxy sends the node nothing new", func() error {
+	require.EventuallyOK(t, timeout, "HAProxy sends the node nothing new", func() error {
 		_, err := s.clientOf(toStopping).Request(http.MethodGet, "/healthz", "")
 		return expect(err != nil, "it still does")
 	})
-	must(t, matches("^404 .*stopping", stopping.askProbe("/readyz?stopping=404")))
+	require.OK(t, matches("^404 .*stopping", stopping.askProbe("/readyz?stopping=404")))
 	_, err := io.WriteString(request, "{}")
-	must(t, err)
+	require.OK(t, err)
 	status, err := bufio.NewReader(request).ReadString('\n')
-	must(t, err)
-	must(t, matches("^HTTP/1.1 ", status))
+	require.OK(t, err)
+	require.OK(t, matches("^HTTP/1.1 ", status))
 
 	frozen.freeze()
-	must(t, client.SetDeadline(time.Now().Add(timeout)))
+	require.OK(t, client.SetDeadline(time.Now().Add(timeout)))
 	if _, err := io.Copy(io.Discard, client); errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Error("the client of a frozen node stays connected")
 	}

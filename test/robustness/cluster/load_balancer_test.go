@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/balancer"
 )
 
@@ -46,7 +47,7 @@ func (n *node) askProbe(path string) string {
 	n.t.Helper()
 	began := time.Now()
 	answer, err := n.clientOf(n.ports()).Request(http.MethodGet, path, "")
-	must(n.t, err)
+	require.OK(n.t, err)
 	if took := time.Since(began); took > maxProbe && !*untimed {
 		n.t.Errorf("%v answered %s after %v; the limit is %v", n, path, took, maxProbe)
 	}
@@ -62,12 +63,12 @@ func (s *site) checkMinorityIsNotReady(n *node) {
 		s.proxy.cut(other, n)
 	}
 	defer s.proxy.heal()
-	await(s.t, "the minority says why it is not ready", func() error { return matches("^503 .*no majority", n.askProbe("/readyz")) })
-	must(s.t, matches("^200 ok", n.askProbe("/healthz")))
+	require.EventuallyOK(s.t, timeout, "the minority says why it is not ready", func() error { return matches("^503 .*no majority", n.askProbe("/readyz")) })
+	require.OK(s.t, matches("^200 ok", n.askProbe("/healthz")))
 	for _, other := range others {
-		await(s.t, "the majority is ready", func() error { return matches("^200 ready", other.askProbe("/readyz")) })
+		require.EventuallyOK(s.t, timeout, "the majority is ready", func() error { return matches("^200 ready", other.askProbe("/readyz")) })
 	}
-	await(s.t, "HAProxy avoids the minority", func() error {
+	require.EventuallyOK(s.t, timeout, "HAProxy avoids the minority", func() error {
 		for i := range 2 * len(s.nodes) { // they stay connected, so that each node gets its turn
 			nc, err := client.ConnectApplication(fmt.Sprint("balanced", i))
 			if err != nil {
@@ -84,23 +85,25 @@ func (s *site) checkProbesWhileFrozen(control *node) {
 	others := s.except(control)
 	control.freeze()
 	elected := make(chan error, 1)
-	go func() { elected <- retry(func() error { return others[0].do(s.token, "GET", "/orgs", nil, nil) }) }()
+	go func() {
+		elected <- require.Retry(timeout, func() error { return others[0].do(s.token, "GET", "/orgs", nil, nil) })
+	}()
 	for ; len(elected) == 0; time.Sleep(50 * time.Millisecond) {
 		for _, n := range others {
-			must(s.t, matches("^200 ok", n.askProbe("/healthz")))
-			must(s.t, matches("^200 ready", n.askProbe("/readyz")))
+			require.OK(s.t, matches("^200 ok", n.askProbe("/healthz")))
+			require.OK(s.t, matches("^200 ready", n.askProbe("/readyz")))
 		}
 	}
-	must(s.t, <-elected)
+	require.OK(s.t, <-elected)
 	for _, n := range others {
-		await(s.t, "the others are ready", func() error { return matches("^200 ready", n.askProbe("/readyz")) })
+		require.EventuallyOK(s.t, timeout, "the others are ready", func() error { return matches("^200 ready", n.askProbe("/readyz")) })
 	}
 }
 
 // checkProbesWhileStopping keeps a node from exiting with a message whose body does not come.
 func (n *node) checkProbesWhileStopping() {
 	var nc net.Conn
-	await(n.t, "the node waits for a message's body", func() (err error) {
+	require.EventuallyOK(n.t, timeout, "the node waits for a message's body", func() (err error) {
 		nc, err = n.beginMessage(n.mqtt)
 		return err
 	})
@@ -114,7 +117,7 @@ func (n *node) checkProbesWhileStopping() {
 
 func (n *node) awaitProbe(path, want string) {
 	n.t.Helper()
-	await(n.t, "a node that stops answers "+path, func() error {
+	require.EventuallyOK(n.t, timeout, "a node that stops answers "+path, func() error {
 		answer, err := n.clientOf(n.ports()).Request(http.MethodGet, path, "")
 		if err != nil {
 			return err

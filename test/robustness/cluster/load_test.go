@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -79,7 +80,7 @@ func (s *site) startLoad() {
 			x := &stream{load: l, org: user.org, topic: fmt.Sprint("qos", qos), qos: qos, due: make(chan struct{}, rushSize), pending: map[uint16]bool{}}
 			l.streams = append(l.streams, x)
 			c := s.nodes[0].client(user.resuming("from-" + x.topic))
-			must(s.t, c.subscribe(x.topic, qos))
+			require.OK(s.t, c.subscribe(x.topic, qos))
 			c.Close()
 			l.keep(user.resuming("from-"+x.topic), x.receive)
 			l.keep(user.resuming("to-"+x.topic), x.publish)
@@ -244,7 +245,7 @@ func (l *load) flows() {
 	l.t.Helper()
 	for _, x := range l.streams {
 		before := x.acked.Load()
-		await(l.t, x.org+" "+x.topic+" flows", func() error {
+		require.EventuallyOK(l.t, timeout, x.org+" "+x.topic+" flows", func() error {
 			x.order(1)
 			return expect(min(x.acked.Load(), x.received.Load()) > before, "acknowledged %d, received %d", x.acked.Load(), x.received.Load())
 		})
@@ -278,10 +279,10 @@ func (l *load) finish() {
 	l.flows()
 	for _, r := range l.registers {
 		before := r.reads.Load()
-		await(l.t, "the retained message is read", func() error { return expect(r.reads.Load() > before, "no read") })
+		require.EventuallyOK(l.t, timeout, "the retained message is read", func() error { return expect(r.reads.Load() > before, "no read") })
 	}
 	for _, x := range l.streams {
-		await(l.t, x.org+" "+x.topic+" drains", func() error {
+		require.EventuallyOK(l.t, timeout, x.org+" "+x.topic+" drains", func() error {
 			return expect(x.open.Load() == 0 && x.received.Load() >= x.acked.Load(), "acknowledged %d, received %d", x.acked.Load(), x.received.Load())
 		})
 	}

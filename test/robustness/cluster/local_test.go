@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -60,7 +61,7 @@ func (h *neighbourhood) settle(n *node) {
 		p := user.as(r.name)
 		p.Will = &mqtt.Will{Topic: "street/will", Payload: []byte(r.name), QoS: 1}
 		r.conn = n.client(p)
-		must(h.t, r.subscribe("street/#", 1))
+		require.OK(h.t, r.subscribe("street/#", 1))
 		h.tasks.Go(r.listen)
 		h.tasks.Go(r.talk)
 		h.residents = append(h.residents, r)
@@ -140,7 +141,7 @@ func (h *neighbourhood) disturb(what string, victim *node, fault func()) (longes
 	for _, speaker := range bystanders {
 		goal := speaker.acked.Load() + 2 // it is sent after the fault
 		for _, r := range bystanders {
-			await(h.t, what+": messages arrive", func() error {
+			require.EventuallyOK(h.t, timeout, what+": messages arrive", func() error {
 				if r.isGone() || speaker.isGone() {
 					h.t.Fatalf("%s: a client of another node was disconnected: %v", what, errors.Join(r.reason(), speaker.reason()))
 				}
@@ -155,7 +156,7 @@ func (h *neighbourhood) disturb(what string, victim *node, fault func()) (longes
 	h.within(maxOutage, time.Now().Add(-longest), what+": the others went on")
 	for _, r := range bystanders {
 		r.mu.Lock()
-		must(h.t, expect(len(r.wrong) == 0, "%s: %s on %v has got %q", what, r.name, r.node, r.wrong))
+		require.OK(h.t, expect(len(r.wrong) == 0, "%s: %s on %v has got %q", what, r.name, r.node, r.wrong))
 		r.mu.Unlock()
 	}
 	return longest
@@ -207,7 +208,7 @@ func TestFailuresStayLocal(t *testing.T) {
 		h.resettle(n)
 	}
 	s.healthy()
-	h.disturb("balance", nil, func() { must(t, matches("moved: [1-4]", s.nodes[0].cluster("balance"))) })
+	h.disturb("balance", nil, func() { require.OK(t, matches("moved: [1-4]", s.nodes[0].cluster("balance"))) })
 
 	s.finish()
 }
@@ -220,7 +221,7 @@ func TestDrainAndWillGrace(t *testing.T) {
 	stopping, user := s.leader(1), s.users[0]
 	other := s.except(stopping)[0]
 	watcher := other.client(user.as("watcher"))
-	must(t, watcher.subscribe("wills", 0))
+	require.OK(t, watcher.subscribe("wills", 0))
 	const clients = 60
 	ends := make(chan time.Time, clients)
 	for i := range clients {
@@ -242,20 +243,20 @@ func TestDrainAndWillGrace(t *testing.T) {
 		}()
 	}
 	stopping.signal(syscall.SIGTERM)
-	await(t, "the node is not ready", func() error { return matches("^503 .*stopping", stopping.askProbe("/readyz")) })
+	require.EventuallyOK(t, timeout, "the node is not ready", func() error { return matches("^503 .*stopping", stopping.askProbe("/readyz")) })
 	stopping.client(user.as("sent by a slow load balancer"))
-	must(t, expect(stopping.exitCode() == 0, "the node has not stopped cleanly"))
+	require.OK(t, expect(stopping.exitCode() == 0, "the node has not stopped cleanly"))
 	var times []time.Time
 	for range clients {
 		times = append(times, <-ends)
 	}
 	spread := slices.MaxFunc(times, time.Time.Compare).Sub(slices.MinFunc(times, time.Time.Compare))
-	must(t, expect(spread > 200*time.Millisecond, "all clients were disconnected within %v", spread))
-	must(t, watcher.receives("device0"))
+	require.OK(t, expect(spread > 200*time.Millisecond, "all clients were disconnected within %v", spread))
+	require.OK(t, watcher.receives("device0"))
 	stopping.start()
 	s.finish()
 	watcher.send(&mqtt.Publish{Topic: []byte("wills"), Payload: []byte("no other")})
-	must(t, watcher.receives("no other"))
+	require.OK(t, watcher.receives("no other"))
 }
 
 // Another node taking control is no event in the life of a device that stays connected.
@@ -272,7 +273,7 @@ func TestPresenceAcrossAChangeOfControl(t *testing.T) {
 	}
 	stays, goes := connect(other, "stays"), connect(control, "goes")
 	state := func(path string, connected bool) (answer object) {
-		await(t, path, func() error {
+		require.EventuallyOK(t, timeout, path, func() error {
 			answer = object{}
 			return errors.Join(other.do(s.token, "GET", path, nil, &answer), expect(answer["connected"] == connected, "%v", answer))
 		})
@@ -284,20 +285,20 @@ func TestPresenceAcrossAChangeOfControl(t *testing.T) {
 	monitor := other.client(application.as("a:" + org + ":monitor"))
 	monitor.send(&mqtt.Subscribe{PacketID: 1, Subscriptions: []mqtt.Subscription{{Filter: "iot-2/type/sensor/id/+/mon", RetainHandling: mqtt.RetainDoNotSend}}})
 	_, err := next[*mqtt.Suback](monitor)
-	must(t, err)
+	require.OK(t, err)
 
 	control.kill()
 	state(goes, false)
 	after := state(stays, true)
-	must(t, expect(fmt.Sprint(after["log"], after["disconnected"]) == fmt.Sprint(before["log"], before["disconnected"]), "%v became %v", before, after))
+	require.OK(t, expect(fmt.Sprint(after["log"], after["disconnected"]) == fmt.Sprint(before["log"], before["disconnected"]), "%v became %v", before, after))
 	connect(other, "last")
 	var events []string
 	for len(events) == 0 || events[len(events)-1] != "iot-2/type/sensor/id/last/mon" {
 		p, err := next[*mqtt.Publish](monitor)
-		must(t, err)
+		require.OK(t, err)
 		events = append(events, string(p.Topic))
 	}
-	must(t, matches(`^\[\S+/goes/mon \S+/last/mon\]$`, events))
+	require.OK(t, matches(`^\[\S+/goes/mon \S+/last/mon\]$`, events))
 	control.start()
 	s.finish()
 }

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 var measuredLogins = flag.Int("logins", 0, "how many devices TestLoginCost connects")
@@ -28,7 +30,7 @@ func TestLoginCost(t *testing.T) {
 	s := newIdleCluster(t, o)
 	control := s.leader(0)
 	costs := s.loginCost(s.except(control))
-	must(t, expect(s.leader(0) == control, "control has moved during the measurement"))
+	require.OK(t, expect(s.leader(0) == control, "control has moved during the measurement"))
 	var sum time.Duration
 	for _, cost := range costs {
 		sum += cost
@@ -58,7 +60,7 @@ func (s *site) loginCost(through []*node) map[*node]time.Duration {
 		}
 		clients.Wait()
 		for i := 0; s.nodes[0].metric("keepmq_retained_messages") < len(logins); i++ {
-			must(s.t, expect(i < 60, "the devices' connection events are not retained"))
+			require.OK(s.t, expect(i < 60, "the devices' connection events are not retained"))
 			time.Sleep(3 * time.Second)
 		}
 		time.Sleep(writeTime)

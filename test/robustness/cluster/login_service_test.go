@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/loginservice/logintest"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
@@ -26,7 +27,7 @@ func TestLoginService(t *testing.T) {
 	}
 	shows := func(part, pattern string) {
 		t.Helper()
-		await(t, part+" shows "+pattern, func() error {
+		require.EventuallyOK(t, timeout, part+" shows "+pattern, func() error {
 			var answer json.RawMessage
 			err := s.nodes[0].do(s.token, "GET", path+part, nil, &answer)
 			return errors.Join(err, matches(pattern, string(answer)))
@@ -36,33 +37,33 @@ func TestLoginService(t *testing.T) {
 	var stolen []*conn
 	for _, n := range append([]*node{b}, s.nodes...) {
 		c := n.client(pump("stolen").as(n.name()))
-		must(t, expect(c.subscribe("site/other", 0) != nil, "a topic beyond the acl is allowed"))
+		require.OK(t, expect(c.subscribe("site/other", 0) != nil, "a topic beyond the acl is allowed"))
 		stolen = append(stolen, c)
 	}
 	began := time.Now()
 	s.nodes[1].call("POST", path+"/locks", object{"kind": "principal", "target": "user:stolen", "reason": "stolen"}, nil)
 	for _, c := range stolen {
 		_, err := next[*mqtt.Publish](c)
-		must(t, matches("DISCONNECT 0x98: locked", err))
+		require.OK(t, matches("DISCONNECT 0x98: locked", err))
 	}
 	s.within(time.Second, began, "locked out everywhere")
 
 	willed := pump("p1").as("p1")
 	willed.Will = &mqtt.Will{Topic: "site/p1", Payload: []byte(`{"gone": true}`), QoS: 1, Retain: true}
 	c := b.client(willed)
-	must(t, expect(c.publish("site/other", "{}", false) != nil, "a topic beyond the acl is allowed"))
+	require.OK(t, expect(c.publish("site/other", "{}", false) != nil, "a topic beyond the acl is allowed"))
 	shows("/alerts", `message.dropped.*fleet:p1.*site/other`)
-	must(t, c.publish("site/p1", `{"bar": 1}`, false))
+	require.OK(t, c.publish("site/p1", `{"bar": 1}`, false))
 	shows("/devices?state=online", `"p1"`)
 	shows("/login-services/fleet/clients", `"p1"`)
 	service.Handle(http.NotFound)
 	_, err := b.connect(pump("p2").as("p2"), timeout)
-	must(t, matches("CONNACK 0x88", err))
+	require.OK(t, matches("CONNACK 0x88", err))
 	leader := s.leader(0)
 	leader.kill()
 	leader.start()
 	s.served(leader)
-	must(t, c.publish("site/p1", `{"bar": 2}`, false))
+	require.OK(t, c.publish("site/p1", `{"bar": 2}`, false))
 	shows("/readings?device=pump:p1&channel=bar", `"value":2`)
 
 	service.Answer(logintest.Allow)

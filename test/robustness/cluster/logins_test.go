@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -23,7 +24,7 @@ func TestReplicasCheckLogins(t *testing.T) {
 		n.client(user.as(s.name())) // whether or not the replica has it yet
 
 		var last *conn
-		await(t, fmt.Sprint("replicas check all logins of ", n), func() error {
+		require.EventuallyOK(t, timeout, fmt.Sprint("replicas check all logins of ", n), func() error {
 			const logins = 10
 			before := control.replicaLogins()
 			for range logins {
@@ -34,9 +35,9 @@ func TestReplicasCheckLogins(t *testing.T) {
 		})
 
 		control.call("PATCH", "/orgs/"+user.org+"/users/"+user.name, object{"disabled": true}, nil)
-		must(t, matches("DISCONNECT", last.receives("nothing")))
+		require.OK(t, matches("DISCONNECT", last.receives("nothing")))
 		_, err := n.connect(user.as(s.name()), timeout)
-		must(t, matches(`CONNACK.*\(refusal `, err)) // only the leader numbers refusals
+		require.OK(t, matches(`CONNACK.*\(refusal `, err)) // only the leader numbers refusals
 
 		n.checkCertificateOnReplica(control)
 	}
@@ -48,21 +49,21 @@ func (n *node) checkCertificateOnReplica(control *node) {
 	config := n.ownCertificate(org, name)
 	connect := func() (*conn, error) {
 		nc, err := tls.DialWithDialer(dialer(timeout), "tcp", n.mqtt, config)
-		must(n.t, err)
+		require.OK(n.t, err)
 		n.t.Cleanup(func() { _ = nc.Close() })
 		return greet(nc, &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: n.name()}, timeout)
 	}
 	var last *conn
 	before := control.replicaLogins()
-	await(n.t, fmt.Sprint("a replica checks a certificate for ", n), func() (err error) {
+	require.EventuallyOK(n.t, timeout, fmt.Sprint("a replica checks a certificate for ", n), func() (err error) {
 		last, err = connect()
-		must(n.t, err)
+		require.OK(n.t, err)
 		return expect(control.replicaLogins() > before, "the leader has checked it")
 	})
 	control.call("POST", "/orgs/"+org+"/revocations", object{"user": name, "reason": "key-compromise"}, nil)
-	must(n.t, matches("DISCONNECT", last.receives("nothing")))
+	require.OK(n.t, matches("DISCONNECT", last.receives("nothing")))
 	_, err := connect()
-	must(n.t, matches(`CONNACK.*\(refusal `, err))
+	require.OK(n.t, matches(`CONNACK.*\(refusal `, err))
 }
 
 // replicaLogins returns how many logins replicas have checked since the leader of control was elected.
@@ -71,16 +72,16 @@ func (n *node) replicaLogins() int { return n.metric("keepmq_cluster_replica_log
 // metric returns the value of a metric without labels.
 func (n *node) metric(name string) int {
 	req, err := http.NewRequestWithContext(n.t.Context(), "GET", "https://"+n.https+"/metrics", nil)
-	must(n.t, err)
+	require.OK(n.t, err)
 	req.Header.Set("Authorization", "Bearer "+n.token)
 	res, err := web(n.tls).Do(req)
-	must(n.t, err)
+	require.OK(n.t, err)
 	defer res.Body.Close()
 	body, err := io.ReadAll(res.Body)
-	must(n.t, err)
+	require.OK(n.t, err)
 	_, text, _ := strings.Cut(string(body), "\n"+name+" ")
 	var value float64
 	_, err = fmt.Sscan(text, &value)
-	must(n.t, expect(err == nil, "no %s in: %.300s", name, body))
+	require.OK(n.t, expect(err == nil, "no %s in: %.300s", name, body))
 	return int(value)
 }

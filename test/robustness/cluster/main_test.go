@@ -21,6 +21,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -67,31 +68,8 @@ var buildNext = sync.OnceValues(func() (string, error) {
 // nextProgram returns a keepmq with another version and a clock that can jump.
 func nextProgram(t *testing.T) string {
 	file, err := buildNext()
-	must(t, err)
+	require.OK(t, err)
 	return file
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// retry calls try until it succeeds or the timeout has passed.
-func retry(try func() error) error {
-	for began := time.Now(); ; time.Sleep(min(10*time.Millisecond+time.Since(began)/2, 150*time.Millisecond)) {
-		if err := try(); err == nil || time.Since(began) > timeout {
-			return err
-		}
-	}
-}
-
-func await(t *testing.T, what string, try func() error) {
-	t.Helper()
-	if err := retry(try); err != nil {
-		t.Fatalf("waiting until %s: %v", what, err)
-	}
 }
 
 // expect returns an error unless ok.

@@ -3,7 +3,8 @@ package cluster
 import (
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // Topics become devices with presence and history on any node, also after a change of control.
@@ -21,27 +22,25 @@ func TestMappedDevicesAcrossNodes(t *testing.T) {
 		t.Helper()
 		var connection struct{ Connected bool }
 		var readings struct{ Items []struct{ Value float64 } }
-		for deadline := time.Now().Add(2 * timeout); !connection.Connected || len(readings.Items) == 0; time.Sleep(100 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatalf("%s has %+v and %+v", id, connection, readings)
-			}
+		require.EventuallyOK(t, 2*timeout, id+" is connected and has readings", func() error {
 			_ = other.do(s.token, "GET", org+"/devices/meter/"+id+"/connection", nil, &connection) // until it exists
 			_ = other.do(s.token, "GET", org+"/readings?channel=kwh&device="+id, nil, &readings)
-		}
+			return expect(connection.Connected && len(readings.Items) > 0, "it has %+v and %+v", connection, readings)
+		})
 	}
-	must(t, other.client(user.as("first")).publish("site/m1/data", `{"kwh":1}`, false))
+	require.OK(t, other.client(user.as("first")).publish("site/m1/data", `{"kwh":1}`, false))
 	appears("m1")
-	must(t, other.client(user.as("retains")).publish("site/m1/data", `{"kwh":1}`, true))
+	require.OK(t, other.client(user.as("retains")).publish("site/m1/data", `{"kwh":1}`, true))
 	other.call("POST", org+"/devices/meter/m1/erase", nil, nil)
 
 	control.kill()
 	control.start()
 	s.healthy()
-	must(t, other.client(user.as("second")).publish("site/m2/data", `{"kwh":2}`, false))
+	require.OK(t, other.client(user.as("second")).publish("site/m2/data", `{"kwh":2}`, false))
 	appears("m2")
 	for _, noun := range []string{"device", "history", "retained"} {
 		list := other.keepmq(noun, "list", "--org", "mapped")
-		must(t, expect(!strings.Contains(list, "m1"), "the erased device is in: %s", list))
+		require.OK(t, expect(!strings.Contains(list, "m1"), "the erased device is in: %s", list))
 	}
 	s.finish()
 }

@@ -22,6 +22,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
 
@@ -56,7 +57,7 @@ func (s *site) newNode() *node {
 	if s.loopDisks {
 		n.makeLoopDisk()
 	} else if os.Geteuid() == 0 && !s.realDisks { // a disk that can fill up, and that other tests do not stall
-		must(s.t, unix.Mount("keepmq-test", filepath.Dir(n.data), "tmpfs", 0, roomy))
+		require.OK(s.t, unix.Mount("keepmq-test", filepath.Dir(n.data), "tmpfs", 0, roomy))
 		s.t.Cleanup(func() { _ = unix.Unmount(filepath.Dir(n.data), unix.MNT_DETACH) })
 	}
 	if s.wan != nil {
@@ -75,7 +76,7 @@ func (s *site) newNode() *node {
 		n.kill()
 		log := n.read("log")
 		if *logs != "" {
-			must(s.t, os.WriteFile(filepath.Join(*logs, fmt.Sprint(filepath.Base(s.t.Name()), n.id, ".log")), []byte(log), 0o600))
+			require.OK(s.t, os.WriteFile(filepath.Join(*logs, fmt.Sprint(filepath.Base(s.t.Name()), n.id, ".log")), []byte(log), 0o600))
 		}
 		if i := max(strings.Index(log, "panic"), strings.Index(log, "fatal error"), strings.Index(log, "damage")); i >= 0 {
 			s.t.Errorf("%v: %.3000s", n, log[i:])
@@ -97,7 +98,7 @@ func (n *node) String() string {
 
 func (n *node) open(name string, mode int) *os.File {
 	f, err := os.OpenFile(filepath.Join(n.files, name), os.O_WRONLY|os.O_CREATE|mode, 0o600)
-	must(n.t, err)
+	require.OK(n.t, err)
 	return f
 }
 
@@ -121,7 +122,7 @@ func (n *node) start(args ...string) {
 	cmd.Env = append(cmd.Env, n.env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	n.proxy.change(func() { // the proxy must know the process before its first connection
-		must(n.t, n.network.inside(cmd.Start))
+		require.OK(n.t, n.network.inside(cmd.Start))
 		n.pid.Store(int64(cmd.Process.Pid))
 	})
 	n.cmd, n.exited = cmd, exited
@@ -134,7 +135,7 @@ func (n *node) start(args ...string) {
 // ready waits until the node has started, and returns the addresses and credentials that it printed.
 func (n *node) ready() (w server.Welcome) {
 	n.t.Helper()
-	await(n.t, fmt.Sprint(n, " is ready"), func() error { return json.NewDecoder(strings.NewReader(n.read("out"))).Decode(&w) })
+	require.EventuallyOK(n.t, timeout, fmt.Sprint(n, " is ready"), func() error { return json.NewDecoder(strings.NewReader(n.read("out"))).Decode(&w) })
 	return w
 }
 
@@ -143,7 +144,7 @@ func (n *node) signal(s syscall.Signal) { _ = n.cmd.Process.Signal(s) }
 // freeze returns once the process has stopped.
 func (n *node) freeze() {
 	n.signal(syscall.SIGSTOP)
-	must(n.t, unix.Waitid(unix.P_PID, n.cmd.Process.Pid, new(unix.Siginfo), unix.WSTOPPED, nil))
+	require.OK(n.t, unix.Waitid(unix.P_PID, n.cmd.Process.Pid, new(unix.Siginfo), unix.WSTOPPED, nil))
 }
 
 func (n *node) kill() {
@@ -174,7 +175,7 @@ func (n *node) exitCode() int {
 // setClock sets how far the wall clock of nextProgram is ahead.
 func (n *node) setClock(ahead time.Duration) {
 	f := n.open("clock", 0)
-	must(n.t, errors.Join(binary.Write(f, binary.NativeEndian, int64(ahead.Seconds())), f.Close()))
+	require.OK(n.t, errors.Join(binary.Write(f, binary.NativeEndian, int64(ahead.Seconds())), f.Close()))
 }
 
 const roomy = "size=1g"
@@ -182,13 +183,13 @@ const roomy = "size=1g"
 // fillDisk shrinks the node's disk and fills what is left.
 func (n *node) fillDisk() (free func()) {
 	disk := filepath.Dir(n.data)
-	await(n.t, "the disk shrinks", func() error {
+	require.EventuallyOK(n.t, timeout, "the disk shrinks", func() error {
 		var s unix.Statfs_t
-		must(n.t, unix.Statfs(disk, &s))
+		require.OK(n.t, unix.Statfs(disk, &s))
 		return unix.Mount("", disk, "", unix.MS_REMOUNT, fmt.Sprint("nr_blocks=", s.Blocks-s.Bfree))
 	})
 	f, err := os.Create(filepath.Join(disk, "filler"))
-	must(n.t, err)
+	require.OK(n.t, err)
 	filling, stop := context.WithCancel(n.t.Context())
 	var filler sync.WaitGroup
 	filler.Go(func() { // also takes what the node frees
@@ -201,14 +202,14 @@ func (n *node) fillDisk() (free func()) {
 	return func() {
 		stop()
 		filler.Wait()
-		must(n.t, errors.Join(f.Close(), os.Remove(f.Name()), unix.Mount("", disk, "", unix.MS_REMOUNT, roomy)))
+		require.OK(n.t, errors.Join(f.Close(), os.Remove(f.Name()), unix.Mount("", disk, "", unix.MS_REMOUNT, roomy)))
 	}
 }
 
 // run runs a command on the node's machine, signed in as the administrator.
 func (n *node) run(args ...string) (string, error) {
 	login, _ := json.Marshal(object{"version": 1, "server": "https://" + n.https, "token": n.token})
-	must(n.t, os.WriteFile(filepath.Join(n.home, "login.json"), login, 0o600))
+	require.OK(n.t, os.WriteFile(filepath.Join(n.home, "login.json"), login, 0o600))
 	ctx, cancel := context.WithTimeout(n.t.Context(), timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, n.program, args...)
@@ -224,7 +225,7 @@ func (n *node) run(args ...string) (string, error) {
 func (n *node) keepmq(args ...string) string {
 	n.t.Helper()
 	out, err := n.run(args...)
-	must(n.t, expect(err == nil, "keepmq %v on %v: %v\n%s", args, n, err, out))
+	require.OK(n.t, expect(err == nil, "keepmq %v on %v: %v\n%s", args, n, err, out))
 	return out
 }
 
@@ -237,14 +238,14 @@ func (n *node) cluster(args ...string) string {
 func (n *node) refuses(why string, args ...string) {
 	n.t.Helper()
 	out, err := n.run(append([]string{"cluster", "--data", n.data}, args...)...)
-	must(n.t, errors.Join(expect(err != nil, "keepmq cluster %v succeeded", args), matches(why, out)))
+	require.OK(n.t, errors.Join(expect(err != nil, "keepmq cluster %v succeeded", args), matches(why, out)))
 }
 
 // doctorSays waits until keepmq doctor names a problem.
 func (n *node) doctorSays(pattern string) {
 	n.t.Helper()
 	config := n.file("doctor.yaml", fmt.Sprintf("{data: %q, mqtt: {listen: %q}, https: {listen: %q}}", n.data, n.mqtt, n.https))
-	await(n.t, "keepmq doctor names the problem", func() error {
+	require.EventuallyOK(n.t, timeout, "keepmq doctor names the problem", func() error {
 		out, _ := n.run("doctor", "--config", config)
 		return matches(pattern, out)
 	})
@@ -283,5 +284,5 @@ func (n *node) do(token, method, path string, in, out any) error {
 // call is do for the administrator, and must succeed.
 func (n *node) call(method, path string, in, out any) {
 	n.t.Helper()
-	must(n.t, n.do(n.token, method, path, in, out))
+	require.OK(n.t, n.do(n.token, method, path, in, out))
 }

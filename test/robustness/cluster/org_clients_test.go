@@ -10,6 +10,7 @@ import (
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/keyhash"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -48,7 +49,7 @@ func TestClientsInPartitions(t *testing.T) {
 	seen := map[string]int{}
 	for range meters * rounds {
 		m := awaitValue(t, "a reading", reader.messages)
-		must(t, expect(string(m.Payload()) == fmt.Sprint(seen[m.Topic()]), "%s has %s after %v", m.Topic(), m.Payload(), seen))
+		require.OK(t, expect(string(m.Payload()) == fmt.Sprint(seen[m.Topic()]), "%s has %s after %v", m.Topic(), m.Payload(), seen))
 		seen[m.Topic()]++
 	}
 	s.finish()
@@ -62,7 +63,7 @@ func TestClientsInPartitions(t *testing.T) {
 func (s *site) crashWhilePartitioning(user account, count int64) {
 	control := s.leader(0)
 	awaitState := func(what string, reached func(client.OrgPartitions) bool) {
-		await(s.t, what, func() error {
+		require.EventuallyOK(s.t, timeout, what, func() error {
 			var state client.OrgPartitions
 			err := control.do(s.token, "GET", "/orgs/"+user.org+"/partitions", nil, &state)
 			return expect(state.Partitions == count && reached(state), "%+v, %v", state, err)
@@ -91,14 +92,14 @@ func (s *site) checkTakeoverAndWill(user account) {
 	for key := range 4 {
 		topic := fmt.Sprint(key, "/order")
 		heir.wait(heir.Publish(topic, 2, false, "x"))
-		must(s.t, matches(topic, awaitValue(s.t, topic, second.messages).Topic()))
+		require.OK(s.t, matches(topic, awaitValue(s.t, topic, second.messages).Topic()))
 	}
 }
 
 func (n *node) checkHotKey(user account) {
 	c := n.client(user.as("chatty"))
 	defer c.Close()
-	await(n.t, "cluster status names the hot key", func() error {
+	require.EventuallyOK(n.t, timeout, "cluster status names the hot key", func() error {
 		for range 100 {
 			c.send(&mqtt.Publish{Topic: []byte("chatty/noise")})
 		}
@@ -125,9 +126,9 @@ func (s *site) checkConnectionsInPartitions() {
 		admitted = append(admitted, s.nodes[i%len(s.nodes)].paho(user, user.name))
 	}
 	oneMore := func() error { return s.brokers[0].probe(users[0]) }
-	await(s.t, "one more client is refused", func() error { return matches("CONNACK 0x97", oneMore()) })
+	require.EventuallyOK(s.t, timeout, "one more client is refused", func() error { return matches("CONNACK 0x97", oneMore()) })
 	admitted[0].Disconnect(uint(timeout.Milliseconds()))
-	await(s.t, "there is room again", oneMore)
+	require.EventuallyOK(s.t, timeout, "there is room again", oneMore)
 }
 
 // A pahoClient is a connection of Eclipse Paho, with a persistent session and a will on ID/will.
@@ -144,7 +145,7 @@ func (n *node) paho(user account, id string) *pahoClient {
 	o.SetClientID(id).SetUsername(user.Username).SetPassword(user.Password).SetCleanSession(false).SetWill(id+"/will", "gone", 2, false)
 	o.SetDefaultPublishHandler(func(_ paho.Client, m paho.Message) { c.messages <- m })
 	o.SetConnectionLostHandler(func(paho.Client, error) { close(c.lost) })
-	await(n.t, id+" is connected", func() error {
+	require.EventuallyOK(n.t, timeout, id+" is connected", func() error {
 		c.Client = paho.NewClient(o)
 		token := c.Connect()
 		awaitValue(n.t, "CONNACK", token.Done())
@@ -157,7 +158,7 @@ func (n *node) paho(user account, id string) *pahoClient {
 func (c *pahoClient) wait(token paho.Token) {
 	c.t.Helper()
 	awaitValue(c.t, "an acknowledgement", token.Done())
-	must(c.t, token.Error())
+	require.OK(c.t, token.Error())
 }
 
 func awaitValue[T any](t *testing.T, what string, from <-chan T) (value T) {

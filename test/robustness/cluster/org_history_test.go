@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // awaitAlarms waits until an organisation has had so many alarms of a rule, with a state.
 func (n *node) awaitAlarms(org, rule, state string, want int) {
 	n.t.Helper()
-	await(n.t, "the alarms of "+rule+" are "+state, func() error {
+	require.EventuallyOK(n.t, timeout, "the alarms of "+rule+" are "+state, func() error {
 		var list struct {
 			Items []struct{ Rule, State string }
 		}
@@ -99,7 +101,7 @@ func TestMappingsOnLeaders(t *testing.T) {
 	m := &meters{user: user}
 	shows := func(path, pattern string) {
 		t.Helper()
-		await(t, path+" shows "+pattern, func() error {
+		require.EventuallyOK(t, timeout, path+" shows "+pattern, func() error {
 			var answer json.RawMessage
 			err := n.do(s.token, "GET", "/orgs/"+user.org+path, nil, &answer)
 			return errors.Join(err, matches(pattern, string(answer)))
@@ -110,17 +112,17 @@ func TestMappingsOnLeaders(t *testing.T) {
 		c := n.client(user.as("meters"))
 		report := func() {
 			for range *historyDevices / 10 {
-				must(t, m.send(c, 10, 1))
+				require.OK(t, m.send(c, 10, 1))
 			}
 			m.recorded(n, user.org)
 			shows(device, online)
 		}
 		report()
 		report()
-		must(t, c.publish("meter/7/status", "offline", false))
+		require.OK(t, c.publish("meter/7/status", "offline", false))
 		shows(device, offline)
 		report()
-		must(t, c.publish("meter/surplus", "1", false))
+		require.OK(t, c.publish("meter/surplus", "1", false))
 		_ = c.Close()
 		shows(device, offline)
 	}

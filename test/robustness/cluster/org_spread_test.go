@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/keyhash"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/sharded"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -91,7 +92,7 @@ func (s *site) measureControl(logins []deviceLogin, groupCount int) {
 	})
 	f := s.connectFleet(logins, s.brokers...)
 	half, full := f.measure(*fleetRate/2), f.measure(*fleetRate)
-	must(s.t, expect(s.leader(0) == control, "control has moved"))
+	require.OK(s.t, expect(s.leader(0) == control, "control has moved"))
 	i := slices.Index(s.nodes, control)
 	s.atMost(1.1, "CPU of control at twice the rate", full.cores[i]/half.cores[i])
 	perEvent := 1e6 / (*fleetRate / 2)
@@ -182,12 +183,12 @@ func (s *site) checkLeadersFollowControl() {
 		var made struct{ Token string }
 		call("POST", "/devices", object{"type": "sensor", "id": "0"}, &made)
 		c := n.client(account{Username: "use-token-auth", Password: made.Token}.as("d:" + org + ":sensor:0"))
-		must(s.t, c.publish("iot-2/evt/status/fmt/json", `{"celsius":`+value+`}`, false))
+		require.OK(s.t, c.publish("iot-2/evt/status/fmt/json", `{"celsius":`+value+`}`, false))
 		board.Awaits("<b>" + value)
 		n.awaitAlarms(org, "Warm", "active", 1)
 		var list struct{ Items []struct{ Value float64 } }
 		call("GET", "/readings?channel=celsius&device=sensor:0", nil, &list)
-		must(s.t, matches(`^\[\{`+value+`\}\]$`, list.Items))
+		require.OK(s.t, matches(`^\[\{`+value+`\}\]$`, list.Items))
 		n.keepmq("device", "delete", "sensor:0", "--erase", "--yes", "--org", org)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
@@ -47,7 +48,7 @@ func TestHistorySpreads(t *testing.T) {
 	}
 	ratio := float64(busiest[1]) / float64(busiest[0])
 	t.Logf("the busiest of six wrote %.2f of what the busiest of three did", ratio)
-	must(t, expect(ratio <= 0.6, "that is more than 0.6"))
+	require.OK(t, expect(ratio <= 0.6, "that is more than 0.6"))
 }
 
 // isSpread reports whether no replica moves, and all nodes have equally many of history.
@@ -94,7 +95,7 @@ func (s *site) sendEvents(m *meters, count int) {
 		topic = fmt.Sprint("meter/", m.sent%*historyDevices)
 		c.send(&mqtt.Publish{Topic: []byte(topic), Payload: append(payload, '}')})
 	}
-	await(s.t, "the last event is recorded", func() error {
+	require.EventuallyOK(s.t, timeout, "the last event is recorded", func() error {
 		var list struct{ Items []struct{ Value int } }
 		err := s.nodes[0].do(s.token, "GET", "/orgs/"+m.user.org+"/readings?channel=n&device="+topic, nil, &list)
 		return errors.Join(err, matches(fmt.Sprintf(`\{%d\}`, m.sent), list.Items))

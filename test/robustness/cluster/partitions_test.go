@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/mqtt"
@@ -64,7 +65,7 @@ func (m *meters) report(n *node) {
 	c := n.client(m.user.as(n.name()))
 	defer func() { _ = c.Close() }()
 	for range (*historyDevices + 9) / 10 {
-		must(n.t, m.send(c, 10, 1))
+		require.OK(n.t, m.send(c, 10, 1))
 	}
 }
 
@@ -84,13 +85,13 @@ func (m *meters) during(n *node, qos byte, fn func()) {
 	fn()
 	stop()
 	sending.Wait()
-	must(n.t, err)
+	require.OK(n.t, err)
 }
 
 // recorded waits until an organisation's history has each number once.
 func (m *meters) recorded(n *node, org string) {
 	n.t.Helper()
-	await(n.t, "the history is complete", func() error {
+	require.EventuallyOK(n.t, timeout, "the history is complete", func() error {
 		out, err := n.run("history", "export", "--org", org)
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, out)
@@ -110,7 +111,7 @@ func (m *meters) recorded(n *node, org string) {
 // moved waits until the readings of an organisation have left the control group.
 func (s *site) moved(org string, nodes ...*node) {
 	s.t.Helper()
-	await(s.t, "the history has moved", func() error {
+	require.EventuallyOK(s.t, timeout, "the history has moved", func() error {
 		says := func(n *node) bool {
 			return matches(`moved readings into the history groups.*`+org, n.read("log")) == nil
 		}
@@ -120,7 +121,7 @@ func (s *site) moved(org string, nodes ...*node) {
 
 func (n *node) backUpTo(place string) {
 	n.keepmq("backup", "key")
-	await(n.t, "a backup is made", func() error { // a group that moves to another node ends one
+	require.EventuallyOK(n.t, timeout, "a backup is made", func() error { // a group that moves to another node ends one
 		out, err := n.run("backup", "create", "--to", place)
 		return expect(err == nil, "%v: %s", err, out)
 	})

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -20,20 +21,20 @@ func TestDeletionAcrossNodes(t *testing.T) {
 	var invitation struct{ Code string }
 	var ann struct{ Token string }
 	other.call("POST", "/orgs/"+org+"/invitations", object{"email": "ann@example.com", "role": "owner"}, &invitation)
-	must(t, hers.do("", "POST", "/join", object{"code": invitation.Code, "name": "Ann Lee"}, &ann))
+	require.OK(t, hers.do("", "POST", "/join", object{"code": invitation.Code, "name": "Ann Lee"}, &ann))
 	verifyAudit := s.watchAudit()
 
 	var trace struct{ ID string }
-	must(t, hers.do(ann.Token, "POST", "/orgs/"+org+"/traces", object{"client": "nobody"}, &trace))
+	require.OK(t, hers.do(ann.Token, "POST", "/orgs/"+org+"/traces", object{"client": "nobody"}, &trace))
 	request, err := http.NewRequestWithContext(t.Context(), "GET", "https://"+hers.https+"/api/v1/orgs/"+org+"/traces/"+trace.ID+"/events", nil)
-	must(t, err)
+	require.OK(t, err)
 	request.Header.Set("Authorization", "Bearer "+ann.Token)
 	stream, err := web(s.tls).Do(request)
-	must(t, err)
+	require.OK(t, err)
 	defer stream.Body.Close()
-	must(t, matches("200", stream.Status))
+	require.OK(t, matches("200", stream.Status))
 	c := hers.client(account{Username: "use-access-token", Password: ann.Token}.as("a:" + org + ":ann"))
-	must(t, c.subscribe("news", 0))
+	require.OK(t, c.subscribe("news", 0))
 
 	other.call("POST", "/people/ann@example.com/delete", object{}, nil)
 	deleted := time.Now()
@@ -42,7 +43,7 @@ func TestDeletionAcrossNodes(t *testing.T) {
 	_, _ = io.Copy(io.Discard, stream.Body) // it is cut
 	s.within(maxRevocation, deleted, "deleted: her stream ended")
 	for _, n := range s.nodes {
-		must(t, matches(": 401 ", n.do(ann.Token, "GET", "/me", nil, nil)))
+		require.OK(t, matches(": 401 ", n.do(ann.Token, "GET", "/me", nil, nil)))
 	}
 
 	leader.kill()
@@ -50,10 +51,10 @@ func TestDeletionAcrossNodes(t *testing.T) {
 	leader.start()
 	s.healthy()
 	verifyAudit()
-	await(t, "the erasure is complete", func() error { return matches(`audit\.redact`, hers.keepmq("audit", "export", "--org", org)) })
+	require.EventuallyOK(t, timeout, "the erasure is complete", func() error { return matches(`audit\.redact`, hers.keepmq("audit", "export", "--org", org)) })
 	export := hers.keepmq("audit", "export", "--org", org)
 	named := strings.Contains(export, "ann@example.com") || strings.Contains(export, "Ann Lee")
-	must(t, expect(!named && strings.Contains(export, "audit.redact"), "the organisation's log: %s", export))
+	require.OK(t, expect(!named && strings.Contains(export, "audit.redact"), "the organisation's log: %s", export))
 	var signer struct {
 		Key string `json:"verifier_key"`
 	}

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/fixture"
@@ -34,21 +35,21 @@ func (n *node) dropUnsynced() {
 	const shutdown, withoutFlush = 0x8004587d, 2 // EXT4_IOC_SHUTDOWN, EXT4_GOING_FLAGS_NOLOGFLUSH
 	disk := filepath.Dir(n.data)
 	var own, outer unix.Stat_t
-	must(n.t, unix.Stat(disk, &own))
-	must(n.t, unix.Stat(filepath.Dir(disk), &outer))
-	must(n.t, expect(own.Dev != outer.Dev, "%s is not a disk of its own", disk))
+	require.OK(n.t, unix.Stat(disk, &own))
+	require.OK(n.t, unix.Stat(filepath.Dir(disk), &outer))
+	require.OK(n.t, expect(own.Dev != outer.Dev, "%s is not a disk of its own", disk))
 
 	canary, err := os.CreateTemp(disk, "unsynced")
-	must(n.t, err)
+	require.OK(n.t, err)
 	_, err = canary.WriteString("lost")
-	must(n.t, err)
-	must(n.t, unix.IoctlSetPointerInt(int(canary.Fd()), shutdown, withoutFlush))
+	require.OK(n.t, err)
+	require.OK(n.t, unix.IoctlSetPointerInt(int(canary.Fd()), shutdown, withoutFlush))
 	_ = canary.Close() // its file system is down
 	n.kill()
-	await(n.t, "the disk is unmounted", func() error { return unix.Unmount(disk, 0) })
+	require.EventuallyOK(n.t, timeout, "the disk is unmounted", func() error { return unix.Unmount(disk, 0) })
 	n.mountLoopDisk()
 	left, _ := os.ReadFile(canary.Name()) // it may be gone
-	must(n.t, expect(len(left) == 0, "the power cut has kept an unsynced write"))
+	require.OK(n.t, expect(len(left) == 0, "the power cut has kept an unsynced write"))
 }
 
 // A pacedFleet sends each number once, to the topic fed.
@@ -92,7 +93,7 @@ func (f *pacedFleet) receive(c *conn) {
 func (f *pacedFleet) connectBackEnd(s *site, reading *sync.WaitGroup) *conn {
 	c := s.nodes[0].client(s.users[0].resuming("back-end"))
 	if !c.resumed {
-		must(s.t, c.subscribe("fed", 1))
+		require.OK(s.t, c.subscribe("fed", 1))
 	}
 	reading.Go(func() { f.receive(c) })
 	return c
@@ -139,7 +140,7 @@ func (f *pacedFleet) reportUntilPowerCut(s *site, events int64) {
 		c := s.nodes[i%len(s.nodes)].client(s.users[0].as(s.name()))
 		reporting.Go(func() { f.report(ctx, c, time.Duration(i)*time.Second/devices) })
 	}
-	await(s.t, "the fleet has reported", func() error { return expect(f.sent.Load() >= goal, "%d events", f.sent.Load()) })
+	require.EventuallyOK(s.t, timeout, "the fleet has reported", func() error { return expect(f.sent.Load() >= goal, "%d events", f.sent.Load()) })
 	for _, n := range s.nodes {
 		n.freeze()
 	}
@@ -184,14 +185,14 @@ func TestPowerCutKeepsPacedEvents(t *testing.T) {
 				for _, n := range s.nodes {
 					n.start()
 				}
-				await(t, "the history is complete", func() error { return fleet.checkRecorded(s.nodes[0]) })
+				require.EventuallyOK(t, timeout, "the history is complete", func() error { return fleet.checkRecorded(s.nodes[0]) })
 			}
 			s.served(s.nodes...)
 			var reading sync.WaitGroup
 			defer reading.Wait()
 			defer fleet.connectBackEnd(s, &reading).Close()
-			await(t, "the back end has every message", fleet.checkReceived)
-			must(t, expect(fleet.delayed > len(fleet.acked)/10, "only %d of %d events waited for a shared sync", fleet.delayed, len(fleet.acked)))
+			require.EventuallyOK(t, timeout, "the back end has every message", fleet.checkReceived)
+			require.OK(t, expect(fleet.delayed > len(fleet.acked)/10, "only %d of %d events waited for a shared sync", fleet.delayed, len(fleet.acked)))
 		})
 	}
 }

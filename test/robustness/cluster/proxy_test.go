@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // A route is one direction between two nodes.
@@ -31,7 +33,7 @@ type proxy struct {
 // add returns the address at which other nodes reach n.
 func (p *proxy) add(t *testing.T, n *node) string {
 	ln, err := net.ListenTCP("tcp4", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
-	must(t, err)
+	require.OK(t, err)
 	t.Cleanup(func() { ln.Close() })
 	p.change(func() { p.nodes = append(p.nodes, n) })
 	p.tasks.Go(func() {

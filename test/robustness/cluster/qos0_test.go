@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/faultproxy"
@@ -52,7 +53,7 @@ func (f *feed) during(n *node, fn func()) {
 	stop()
 	sending.Wait()
 	send()
-	must(n.t, c.publish("probe", "x", false))
+	require.OK(n.t, c.publish("probe", "x", false))
 }
 
 // arrived waits until the history and the table have each number once.
@@ -64,8 +65,8 @@ func (f *feed) arrived(n *node) {
 		distinct := len(slices.Compact(values))
 		return expect(all == f.sent && distinct == all, "%d values, %d distinct, %d sent", all, distinct, f.sent)
 	}
-	await(n.t, "the table is complete", func() error { return eachOnce(f.db.Column("payload", "messages")) })
-	await(n.t, "the history is complete", func() error {
+	require.EventuallyOK(n.t, timeout, "the table is complete", func() error { return eachOnce(f.db.Column("payload", "messages")) })
+	require.EventuallyOK(n.t, timeout, "the history is complete", func() error {
 		values, err := n.fedValues(f.user.org)
 		if err != nil {
 			return err
@@ -93,7 +94,7 @@ func (n *node) fedValues(org string) (values []string, _ error) {
 // alerted waits until the alerts about the history and the routes are these.
 func (f *feed) alerted(n *node, want ...string) {
 	n.t.Helper()
-	await(n.t, "the alerts are as expected", func() error {
+	require.EventuallyOK(n.t, timeout, "the alerts are as expected", func() error {
 		var list struct {
 			Items []struct{ Rule, Summary string }
 		}
@@ -104,7 +105,7 @@ func (f *feed) alerted(n *node, want ...string) {
 		for _, a := range list.Items {
 			if strings.HasPrefix(a.Rule, "history.") || strings.HasPrefix(a.Rule, "route.") {
 				rules = append(rules, a.Rule)
-				must(n.t, matches(`from 20.* to 20.* UTC`, a.Summary))
+				require.OK(n.t, matches(`from 20.* to 20.* UTC`, a.Summary))
 			}
 		}
 		slices.Sort(rules)

@@ -3,6 +3,8 @@ package cluster
 import (
 	"fmt"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // The owner's choices reach sessions in other nodes' partitions, and their refusals reach the owner.
@@ -14,7 +16,7 @@ func TestQueuePolicies(t *testing.T) {
 	run := func(args ...string) string { return n.keepmq(append(args, "--org", user.org)...) }
 	shows := func(pattern string, args ...string) {
 		t.Helper()
-		await(t, pattern, func() error { return matches(pattern, run(args...)) })
+		require.EventuallyOK(t, timeout, pattern, func() error { return matches(pattern, run(args...)) })
 	}
 	run("limit", "set", "client.queue=2")
 	for i, node := range s.nodes {
@@ -29,12 +31,12 @@ func TestQueuePolicies(t *testing.T) {
 	shows(`100% +2 +1 +drop_oldest .* forgotten0 +\d{4}-`, "queue", "list")
 
 	run("limit", "set", "--user", user.name, "client.queue_full=refuse")
-	await(t, "a publisher is refused", func() error {
+	require.EventuallyOK(t, timeout, "a publisher is refused", func() error {
 		writer.Publish("hall/reading", 1, false, "x")
 		return matches(`publish .*queue of a receiver is full.* as "forgotten`, run("explain", "refusals"))
 	})
 	shows(`refused .* writer +user:\S+ as forgotten`, "limit", "events")
 
 	run("queue", "delete", "--user", user.name, "--yes")
-	must(t, expect(matches("forgotten", run("queue", "list")) != nil, "a session is left"))
+	require.OK(t, expect(matches("forgotten", run("queue", "list")) != nil, "a session is left"))
 }

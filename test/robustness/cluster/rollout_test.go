@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // update asks for updates as the first device, and reads at most limit bytes of the answer.
@@ -32,7 +34,7 @@ func TestRolloutAcrossNodes(t *testing.T) {
 	org, control := s.initial.Org, s.leader(0)
 	others := s.except(control)
 	asks := func(what, method, path, body string, limit int64) {
-		await(t, what, func() error {
+		require.EventuallyOK(t, timeout, what, func() error {
 			_, err := others[0].update(method, path, body, limit) //nolint:bodyclose // when the test ends
 			return err
 		})
@@ -44,10 +46,10 @@ func TestRolloutAcrossNodes(t *testing.T) {
 	s.setNodes(others)
 
 	asks("the failure is reported", http.MethodPost, "", `{"version": "2", "status": "failure", "reason": "download failed: connection reset"}`, 0)
-	must(t, matches(`(?s)State: +running.*updating +download failed`, others[1].keepmq("rollout", "status", "--org", org)))
+	require.OK(t, matches(`(?s)State: +running.*updating +download failed`, others[1].keepmq("rollout", "status", "--org", org)))
 	asks("the download ends", http.MethodGet, "/file?version=1", "", 2_000_000)
 	asks("the device names the version", http.MethodGet, "?version=v2", "", 0)
-	await(t, "the rollout is done", func() error {
+	require.EventuallyOK(t, timeout, "the rollout is done", func() error {
 		return matches(`healthy +v2 `, others[1].keepmq("rollout", "devices", "--org", org))
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -30,27 +31,27 @@ func TestRootRotation(t *testing.T) {
 	former, _ := control.enrolSensor(id)
 	var held *conn
 	before := control.replicaLogins()
-	await(t, "a replica checks the certificate", func() (err error) {
+	require.EventuallyOK(t, timeout, "a replica checks the certificate", func() (err error) {
 		held, err = connect(former)
-		must(t, err)
+		require.OK(t, err)
 		return expect(control.replicaLogins() > before, "the leader has checked it")
 	})
 
 	var authorities struct{ Items []struct{ Serial string } } // roots first, and of those the newest
 	control.call("POST", "/server/authorities", object{"role": "root"}, &authorities)
 	file := filepath.Join(follower.data, "ca.pem")
-	await(t, "the follower has both roots", func() error {
+	require.EventuallyOK(t, timeout, "the follower has both roots", func() error {
 		roots, err := os.ReadFile(file)
 		return expect(bytes.Count(roots, []byte("BEGIN")) == 2, "it has not: %v", err)
 	})
 	s.trust(file)
 	renewed, _ := control.enrolSensor(id)
-	must(t, held.publish("iot-2/evt/status/fmt/json", "{}", false))
+	require.OK(t, held.publish("iot-2/evt/status/fmt/json", "{}", false))
 
 	control.call("DELETE", "/server/authorities/"+authorities.Items[1].Serial, nil, nil)
-	must(t, matches("DISCONNECT", held.receives("nothing")))
+	require.OK(t, matches("DISCONNECT", held.receives("nothing")))
 	_, err := connect(former)
-	must(t, expect(err != nil, "a certificate below the retired root is admitted"))
+	require.OK(t, expect(err != nil, "a certificate below the retired root is admitted"))
 	_, err = connect(renewed)
-	must(t, err)
+	require.OK(t, err)
 }

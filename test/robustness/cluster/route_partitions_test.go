@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/faultproxy"
 	"github.com/keepmq/keepmq/test/framework/routedb"
@@ -39,7 +40,7 @@ func newPlant(s *site, db *routedb.Database) *plant {
 	}
 	n.call("POST", plantPath+"/apps", object{"role": "owner"}, &p.key)
 	n.call("POST", plantPath+"/routes", db.Route("archive", "iot-2/type/t/id/+/evt/+/fmt/json"), nil)
-	must(s.t, p.watson(n, "PUT", "/config/lec", `{"enabled":true}`, `"enabled":true`))
+	require.OK(s.t, p.watson(n, "PUT", "/config/lec", `{"enabled":true}`, `"enabled":true`))
 	items := 0
 	define := func(kind string, item object) string {
 		items++
@@ -74,7 +75,7 @@ func (p *plant) watson(n *node, method, path, body, want string) error {
 }
 
 func (p *plant) client(n *node) (c *conn) {
-	await(p.t, "the application connects", func() (err error) {
+	require.EventuallyOK(p.t, timeout, "the application connects", func() (err error) {
 		c, err = n.connect(account{Username: p.key.Key, Password: p.key.Token}.as("a:plant0:"+p.name()), timeout)
 		return err
 	})
@@ -86,7 +87,7 @@ func (p *plant) sendRound(n *node) {
 	defer c.Close()
 	payload := fmt.Sprint(len(p.rounds))
 	for d := range plantDevices {
-		must(p.t, c.publish(fmt.Sprintf("iot-2/type/t/id/%d/evt/e/fmt/json", d), payload, false))
+		require.OK(p.t, c.publish(fmt.Sprintf("iot-2/type/t/id/%d/evt/e/fmt/json", d), payload, false))
 	}
 	p.rounds = append(p.rounds, payload)
 }
@@ -94,15 +95,15 @@ func (p *plant) sendRound(n *node) {
 // arrived checks that the table has each event once and in order, and that each has counted once.
 func (p *plant) arrived(n *node) {
 	p.t.Helper()
-	await(p.t, "the backlog is empty", func() error {
+	require.EventuallyOK(p.t, timeout, "the backlog is empty", func() error {
 		var r struct{ Status struct{ State, Lag any } }
 		err := n.do(p.token, "GET", plantPath+"/routes/archive", nil, &r)
 		return errors.Join(err, matches(`^\{running 0\}$`, r.Status))
 	})
 	for d := range plantDevices {
 		got := p.db.Column("payload", fmt.Sprintf("messages WHERE topic LIKE '%%/id/%d/evt/e/%%'", d))
-		must(p.t, expect(slices.Equal(got, p.rounds), "the table has %v of device %d, want %v", got, d, p.rounds))
-		await(p.t, "the events have counted", func() error {
+		require.OK(p.t, expect(slices.Equal(got, p.rounds), "the table has %v of device %d, want %v", got, d, p.rounds))
+		require.EventuallyOK(p.t, timeout, "the events have counted", func() error {
 			return p.watson(n, "GET", fmt.Sprintf("/device/types/t/devices/%d/state/counter", d), "", fmt.Sprintf(`"count":%d\b`, len(p.rounds)-p.uncounted))
 		})
 	}
@@ -131,7 +132,7 @@ func TestRoutesAndStatesInPartitions(t *testing.T) {
 	c := p.client(other)
 	for d := range plantDevices {
 		c.send(&mqtt.Publish{Topic: fmt.Appendf(nil, "iot-2/type/t/id/%d/evt/fleeting/fmt/json", d), Payload: []byte("0")})
-		must(t, c.publish(fmt.Sprintf("iot-2/type/t/id/%d/evt/probe/fmt/text", d), "x", false))
+		require.OK(t, c.publish(fmt.Sprintf("iot-2/type/t/id/%d/evt/probe/fmt/text", d), "x", false))
 	}
 	worker.stop()
 	worker.start()
@@ -139,7 +140,7 @@ func TestRoutesAndStatesInPartitions(t *testing.T) {
 	other.keepmq("route", "resume", "archive", "--org", "plant0")
 	p.arrived(other)
 	fleeting := db.Column("id", "messages WHERE topic LIKE '%fleeting%'")
-	must(t, expect(len(fleeting) == plantDevices, "with QoS 0, the table has %v", fleeting))
+	require.OK(t, expect(len(fleeting) == plantDevices, "with QoS 0, the table has %v", fleeting))
 
 	for _, victim := range []func() *node{s.worker, func() *node { return s.leader(0) }} {
 		leader := victim()
@@ -155,8 +156,8 @@ func TestRoutesAndStatesInPartitions(t *testing.T) {
 		p.arrived(other)
 	}
 	ids := slices.Sorted(slices.Values(db.Column("id", "messages")))
-	must(t, expect(len(slices.Compact(slices.Clone(ids))) == len(ids), "ids repeat: %v", ids))
-	must(t, expect(len(db.Column("route", "keepmq_routes")) == 4, "each partition needs a position"))
+	require.OK(t, expect(len(slices.Compact(slices.Clone(ids))) == len(ids), "ids repeat: %v", ids))
+	require.OK(t, expect(len(db.Column("route", "keepmq_routes")) == 4, "each partition needs a position"))
 	s.balanceLeaders()
 	p.keepsLatest(other, "last")
 	p.restores(other)
@@ -191,15 +192,15 @@ func (p *plant) erases(n *node) {
 	n.keepmq("device", "delete", "t:7", "--erase", "--org", "plant0", "--yes")
 	n.call("POST", plantPath+"/devices", object{"type": "t", "id": "7"}, nil)
 	p.keepsLatest(n, "erased")
-	must(p.t, p.watson(n, "GET", "/device/types/t/devices/7/events/restored", "", "has not sent"))
-	must(p.t, p.watson(n, "GET", "/device/types/t/devices/7/state/counter", "", `"count":0\b`))
+	require.OK(p.t, p.watson(n, "GET", "/device/types/t/devices/7/events/restored", "", "has not sent"))
+	require.OK(p.t, p.watson(n, "GET", "/device/types/t/devices/7/state/counter", "", `"count":0\b`))
 }
 
 func (p *plant) keepsLatest(n *node, event string) {
 	c := p.client(n)
-	await(p.t, "the latest events are kept", func() (err error) {
+	require.EventuallyOK(p.t, timeout, "the latest events are kept", func() (err error) {
 		for d := range plantDevices {
-			must(p.t, c.publish(fmt.Sprintf("iot-2/type/t/id/%d/evt/%s/fmt/text", d, event), "x", false))
+			require.OK(p.t, c.publish(fmt.Sprintf("iot-2/type/t/id/%d/evt/%s/fmt/text", d, event), "x", false))
 			err = errors.Join(err, p.watson(n, "GET", fmt.Sprintf("/device/types/t/devices/%d/events/%s", d, event), "", `"eA=="`))
 		}
 		return err
@@ -213,18 +214,18 @@ func (p *plant) bridges(n *node) {
 		n.keepmq("org", "set", user.org, "--partitions", "3", "--partition-by", "site/{key}/#", "--yes")
 	}
 	authority, err := os.ReadFile(p.initial.CAFile)
-	must(p.t, err)
+	require.OK(p.t, err)
 	n.call("POST", "/orgs/"+near.org+"/bridges", object{"name": "far", "address": n.mqtt, "authority": string(authority),
 		"username": far.Username, "password": far.Password, "routes": []object{{"direction": "out", "filter": "site/#", "qos": 2}}}, nil)
-	await(p.t, "the bridge is connected", func() error {
+	require.EventuallyOK(p.t, timeout, "the bridge is connected", func() error {
 		var b any
 		err := n.do(p.token, "GET", "/orgs/"+near.org+"/bridges/far", nil, &b)
 		return errors.Join(err, matches(`status:connected`, b))
 	})
 	sender, receiver := n.client(near.as("sender")), n.client(far.as("receiver"))
-	must(p.t, receiver.subscribe("site/#", 0))
+	require.OK(p.t, receiver.subscribe("site/#", 0))
 	for d := range plantDevices {
-		must(p.t, sender.publish(fmt.Sprintf("site/%d/x", d), fmt.Sprint(d), false))
-		must(p.t, receiver.receives(fmt.Sprint(d)))
+		require.OK(p.t, sender.publish(fmt.Sprintf("site/%d/x", d), fmt.Sprint(d), false))
+		require.OK(p.t, receiver.receives(fmt.Sprint(d)))
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/faultproxy"
 	"github.com/keepmq/keepmq/test/framework/routedb"
 )
@@ -26,12 +27,12 @@ func TestRouteAcrossAChangeOfLeader(t *testing.T) {
 		defer c.Close()
 		for range n {
 			payload := fmt.Sprint(len(acked))
-			must(t, c.publish("archived", payload, false))
+			require.OK(t, c.publish("archived", payload, false))
 			acked = append(acked, payload)
 		}
 	}
 	arrived := func() {
-		await(t, "the backlog is empty", func() error {
+		require.EventuallyOK(t, timeout, "the backlog is empty", func() error {
 			var r struct{ Status struct{ State, Lag any } }
 			if err := other.do(s.token, "GET", routes+"/archive", nil, &r); err != nil {
 				return err

@@ -2,7 +2,8 @@ package cluster
 
 import (
 	"testing"
-	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // A schema that is set through one node is enforced on the others.
@@ -15,20 +16,18 @@ func TestEventSchemaAcrossNodes(t *testing.T) {
 	control.call("POST", "/orgs", object{"id": "strict", "profile": "plain"}, nil)
 	control.call("POST", org+"/types", object{"id": "meter", "mapping": object{"events": []string{"site/{device}/data"}}}, nil)
 	device := others[0].client(control.newUser("strict").as("device"))
-	must(t, device.publish("site/m1/data", `{}`, false))
+	require.OK(t, device.publish("site/m1/data", `{}`, false))
 
 	others[1].call("PUT", org+"/types/meter/schema", object{"schema": `{"required": ["kwh"]}`, "on_invalid": "refuse"}, nil)
-	for deadline := time.Now().Add(timeout); device.publish("site/m1/data", `{}`, false) == nil; time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("an invalid event is still accepted")
-		}
-	}
-	must(t, device.publish("site/m1/data", `{"kwh":1}`, false))
+	require.Eventually(t, timeout, "an invalid event is refused", func() bool {
+		return device.publish("site/m1/data", `{}`, false) != nil
+	})
+	require.OK(t, device.publish("site/m1/data", `{"kwh":1}`, false))
 
 	// So is its removal by a configuration file, whose dry runs must reach no replica.
 	file := s.file("fleet.yaml", `types: [{id: meter, mapping: {events: ["site/{device}/data"]}}, {id: pump, limits: {client.queue: 5}}]`)
-	must(t, matches("Changes made: 3", others[1].keepmq("apply", "-f", file, "--org", "strict")))
+	require.OK(t, matches("Changes made: 3", others[1].keepmq("apply", "-f", file, "--org", "strict")))
 	others[0].keepmq("diff", "-f", file, "--org", "strict")
-	await(t, "any event is accepted again", func() error { return device.publish("site/m1/data", `{}`, false) })
+	require.EventuallyOK(t, timeout, "any event is accepted again", func() error { return device.publish("site/m1/data", `{}`, false) })
 	s.finish()
 }

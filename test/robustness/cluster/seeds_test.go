@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -28,14 +29,14 @@ func (s *site) useSeeds(nodes ...*node) {
 	}
 	secretFile := s.file("secret", "\ufeff"+sharedSecret+"\r\n")
 	config, err := json.Marshal(object{"cluster": object{"seeds": seeds, "secret_file": secretFile, "groups": groups}})
-	must(s.t, err)
+	require.OK(s.t, err)
 	s.args = []string{"--config", s.file("seeds.yaml", string(config))}
 }
 
 // loseVolume kills the node and empties its data folder.
 func (n *node) loseVolume() {
 	n.kill()
-	must(n.t, os.RemoveAll(n.data))
+	require.OK(n.t, os.RemoveAll(n.data))
 }
 
 func (n *node) has(file string) bool {
@@ -57,22 +58,22 @@ func (n *node) probeStatus(path string) (int, error) {
 // waits checks that the node is alive but not ready, has founded nothing, and says why.
 func (n *node) waits(why string) {
 	n.t.Helper()
-	await(n.t, "the node says why it waits", func() error {
+	require.EventuallyOK(n.t, timeout, "the node says why it waits", func() error {
 		out, _ := n.run("cluster", "status", "--data", n.data)
 		return errors.Join(matches(why, out), matches(why, n.read("log")))
 	})
 	for path, want := range map[string]int{"/healthz": http.StatusOK, "/readyz": http.StatusServiceUnavailable} {
 		got, err := n.probeStatus(path)
-		must(n.t, errors.Join(err, expect(got == want, "%s answers %d", path, got)))
+		require.OK(n.t, errors.Join(err, expect(got == want, "%s answers %d", path, got)))
 	}
-	must(n.t, expect(!n.has("master.key"), "the waiting node has a master key"))
+	require.OK(n.t, expect(!n.has("master.key"), "the waiting node has a master key"))
 }
 
 // formed waits until the nodes are one cluster without problems, and learns their numbers.
 func (s *site) formed(nodes ...*node) (c health.Cluster) {
 	s.t.Helper()
 	for _, n := range nodes {
-		await(s.t, "the cluster has formed", func() error {
+		require.EventuallyOK(s.t, timeout, "the cluster has formed", func() error {
 			out, _ := n.run("cluster", "status", "--json", "--data", n.data)
 			c = health.Cluster{}
 			err := json.NewDecoder(strings.NewReader(out)).Decode(&c)
@@ -81,7 +82,7 @@ func (s *site) formed(nodes ...*node) (c health.Cluster) {
 	}
 	for _, n := range nodes {
 		i := slices.IndexFunc(c.Nodes, func(x health.Node) bool { return x.Address == n.address })
-		must(s.t, expect(i >= 0, "no member has the address %s: %+v", n.address, c.Nodes))
+		require.OK(s.t, expect(i >= 0, "no member has the address %s: %+v", n.address, c.Nodes))
 		n.id = c.Nodes[i].ID
 	}
 	s.setNodes(nodes)
@@ -93,7 +94,7 @@ func (n *node) keptMessages() {
 	n.served(n)
 	for _, user := range n.users {
 		away := n.client(user.resuming("away"))
-		must(n.t, errors.Join(away.receives("retained in "+user.org), away.receives("queued"), away.Close()))
+		require.OK(n.t, errors.Join(away.receives("retained in "+user.org), away.receives("queued"), away.Close()))
 	}
 	n.checkReadings(`^\[\{1\}\]$`)
 }
@@ -123,7 +124,7 @@ func TestSeeds(t *testing.T) {
 	first.loseVolume()
 	first.start()
 	s.formed(first, second, third)
-	must(t, expect(first.id == 4, "the emptied node came back as %v", first))
+	require.OK(t, expect(first.id == 4, "the emptied node came back as %v", first))
 	first.keptMessages()
 	s.finish()
 
@@ -159,7 +160,7 @@ func TestSeeds(t *testing.T) {
 		}
 	}
 	for _, n := range s.nodes {
-		must(t, expect(!strings.Contains(n.read("log")+export, sharedSecret), "%v has logged the secret", n))
+		require.OK(t, expect(!strings.Contains(n.read("log")+export, sharedSecret), "%v has logged the secret", n))
 	}
 }
 
@@ -167,7 +168,7 @@ func TestSeeds(t *testing.T) {
 func (n *node) killAt(file string) {
 	n.t.Helper()
 	for began := time.Now(); !n.has(file); time.Sleep(200 * time.Microsecond) {
-		must(n.t, expect(time.Since(began) < timeout, "%v never wrote %s", n, file))
+		require.OK(n.t, expect(time.Since(began) < timeout, "%v never wrote %s", n, file))
 	}
 	n.kill()
 	n.start("--service")
@@ -199,7 +200,7 @@ func TestSeedsSurviveKills(t *testing.T) {
 	// Every node shows a link that works, although the one that made the first is gone.
 	var shown []server.Welcome
 	for _, n := range nodes {
-		await(t, "the node shows the first sign-in", func() error {
+		require.EventuallyOK(t, timeout, "the node shows the first sign-in", func() error {
 			var w server.Welcome
 			out, _ := n.run("welcome", "--json", "--data", n.data)
 			if err := json.Unmarshal([]byte(out), &w); err != nil || w.LoginCode == "" {
@@ -212,10 +213,10 @@ func TestSeedsSurviveKills(t *testing.T) {
 	s.trust(shown[0].CAFile)
 	s.token = joiner.signIn(shown[2].LoginCode)
 	export := joiner.keepmq("audit", "export")
-	must(t, expect(strings.Count(export, `"installation.create`) == 1, "not one installation: %s", export))
+	require.OK(t, expect(strings.Count(export, `"installation.create`) == 1, "not one installation: %s", export))
 	for _, n := range nodes {
 		n.call("GET", "/cluster", nil, nil)
-		must(t, expect(!strings.Contains(n.read("log"), shown[2].LoginCode), "%v has logged the code", n))
+		require.OK(t, expect(!strings.Contains(n.read("log"), shown[2].LoginCode), "%v has logged the code", n))
 	}
 }
 
@@ -237,12 +238,12 @@ func TestWithoutSeeds(t *testing.T) {
 	moved.start()
 	first.status("the new address is on record", func(c health.Cluster) bool { return c.Nodes[2].Address == moved.address })
 	s.healthy()
-	must(t, matches(`"cluster.address`, first.keepmq("audit", "export")))
+	require.OK(t, matches(`"cluster.address`, first.keepmq("audit", "export")))
 
 	moved.loseVolume()
 	moved.start()
-	must(t, expect(moved.exitCode() != 0 && !moved.has("master.key"), "the emptied node has founded an installation"))
-	must(t, matches("has a member at this address", moved.read("log")))
+	require.OK(t, expect(moved.exitCode() != 0 && !moved.has("master.key"), "the emptied node has founded an installation"))
+	require.OK(t, matches("has a member at this address", moved.read("log")))
 
 	s.useSeeds(first, second, moved)
 	moved.start()

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -36,19 +37,19 @@ func TestWorkersOnSeveralNodes(t *testing.T) {
 			}
 			failing := n.client(login)
 			healthy := s.nodes[(i+1)%len(s.nodes)].client(user.as(topic))
-			must(t, failing.subscribe("$share/g/"+topic, 1))
-			must(t, healthy.subscribe("$share/g/"+topic, 1))
+			require.OK(t, failing.subscribe("$share/g/"+topic, 1))
+			require.OK(t, healthy.subscribe("$share/g/"+topic, 1))
 			boss := s.nodes[0].client(user.as("boss"))
 			for job := range 16 {
-				must(t, boss.publish(topic, fmt.Sprint(job), false))
+				require.OK(t, boss.publish(topic, fmt.Sprint(job), false))
 			}
-			must(t, healthy.work(8))
+			require.OK(t, healthy.work(8))
 			if persistent {
 				n.call("DELETE", "/orgs/"+user.org+"/users/"+second.name, nil, nil)
 			} else {
-				must(t, failing.Close())
+				require.OK(t, failing.Close())
 			}
-			must(t, healthy.work(8))
+			require.OK(t, healthy.work(8))
 		}
 	}
 	s.finish()
@@ -62,23 +63,23 @@ func TestDisabledSubscriberAfterFailover(t *testing.T) {
 	n.keepmq("limit", "set", "client.queue=3", "client.queue_full=refuse", "--org", user.org)
 	absent := n.newUser(user.org)
 	phone := n.client(absent.resuming("phone"))
-	must(t, phone.subscribe("hall/#", 1))
-	must(t, phone.Close())
+	require.OK(t, phone.subscribe("hall/#", 1))
+	require.OK(t, phone.Close())
 	meter := n.client(user.as("meter"))
 	for range 3 {
-		must(t, meter.publish("hall/kwh", "1", false))
+		require.OK(t, meter.publish("hall/kwh", "1", false))
 	}
-	must(t, expect(meter.publish("hall/kwh", "1", false) != nil, "the full queue takes a message"))
+	require.OK(t, expect(meter.publish("hall/kwh", "1", false) != nil, "the full queue takes a message"))
 	n.keepmq("user", "disable", absent.name, "--org", user.org)
-	await(t, "the meter is accepted", func() error { return meter.publish("hall/kwh", "1", false) })
+	require.EventuallyOK(t, timeout, "the meter is accepted", func() error { return meter.publish("hall/kwh", "1", false) })
 
 	leader := s.leader(1)
 	leader.kill()
 	rest := s.except(leader)
 	s.served(rest...)
-	must(t, rest[0].client(user.as("meter")).publish("hall/kwh", "1", false))
+	require.OK(t, rest[0].client(user.as("meter")).publish("hall/kwh", "1", false))
 	rest[0].keepmq("user", "enable", absent.name, "--org", user.org)
-	must(t, rest[0].client(absent.resuming("phone")).receives("1"))
+	require.OK(t, rest[0].client(absent.resuming("phone")).receives("1"))
 	leader.start()
 	s.finish()
 }

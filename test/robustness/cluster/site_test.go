@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/cluster/sharded"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -63,7 +64,7 @@ func newSite(t *testing.T, o options) *site {
 	o.firstProgram = cmp.Or(o.firstProgram, server.Program(t))
 	s := &site{t: t, options: o, home: t.TempDir(), proxy: &proxy{cuts: map[route]chan struct{}{}, opened: map[*net.TCPConn]bool{}}}
 	t.Cleanup(func() { s.proxy.heal(); s.proxy.tasks.Wait() })
-	must(t, os.Chmod(s.home, 0o700))
+	require.OK(t, os.Chmod(s.home, 0o700))
 	config := o.config
 	if o.postgres {
 		db := pgtest.Empty(t)
@@ -82,7 +83,7 @@ func newSite(t *testing.T, o options) *site {
 // trust has the site's clients trust the authority in a file.
 func (s *site) trust(file string) {
 	roots, err := os.ReadFile(file)
-	must(s.t, err)
+	require.OK(s.t, err)
 	s.tls = trusting(roots)
 }
 
@@ -123,7 +124,7 @@ func newIdleCluster(t *testing.T, o options) *site {
 	s := newServer(t, o)
 	first := s.nodes[0]
 	first.stop()
-	must(t, matches("when it starts", first.cluster("init", "--groups", fmt.Sprint(groups))))
+	require.OK(t, matches("when it starts", first.cluster("init", "--groups", fmt.Sprint(groups))))
 	first.start()
 	first.ready()
 	for len(s.nodes) < cmp.Or(o.storing, 3) {
@@ -136,7 +137,7 @@ func newIdleCluster(t *testing.T, o options) *site {
 
 func (s *site) file(name, content string) string {
 	name = filepath.Join(s.home, name)
-	must(s.t, os.WriteFile(name, []byte(content), 0o600))
+	require.OK(s.t, os.WriteFile(name, []byte(content), 0o600))
 	return name
 }
 
@@ -147,7 +148,7 @@ func (s *site) name() string {
 
 func (n *node) signIn(code string) string {
 	var out struct{ Token string }
-	must(n.t, n.do("", "POST", "/sign-in", object{"code": code}, &out))
+	require.OK(n.t, n.do("", "POST", "/sign-in", object{"code": code}, &out))
 	return out.Token
 }
 
@@ -168,7 +169,7 @@ func (s *site) join() *node {
 // invite starts a node with an invitation that has these flags.
 func (s *site) invite(flags ...string) *node {
 	var invite struct{ Address, Code string }
-	must(s.t, json.Unmarshal([]byte(s.nodes[len(s.nodes)-1].cluster(append([]string{"invite", "--json"}, flags...)...)), &invite))
+	require.OK(s.t, json.Unmarshal([]byte(s.nodes[len(s.nodes)-1].cluster(append([]string{"invite", "--json"}, flags...)...)), &invite))
 	n := s.newNode()
 	n.start("--join", invite.Address, "--code", invite.Code)
 	return n
@@ -189,7 +190,7 @@ func (s *site) except(these ...*node) []*node {
 // status waits until the cluster, asked through n, passes check.
 func (n *node) status(what string, check func(health.Cluster) bool) (c health.Cluster) {
 	n.t.Helper()
-	await(n.t, what, func() error {
+	require.EventuallyOK(n.t, timeout, what, func() error {
 		c = health.Cluster{}
 		if err := n.do(n.token, "GET", "/cluster", nil, &c); err != nil {
 			return err
@@ -252,13 +253,13 @@ func (s *site) served(nodes ...*node) {
 		go func() {
 			var err error
 			for _, n := range nodes {
-				err = errors.Join(err, retry(func() error { return n.probe(user) }))
+				err = errors.Join(err, require.Retry(timeout, func() error { return n.probe(user) }))
 			}
 			results <- err
 		}()
 	}
 	for range s.users {
-		must(s.t, <-results)
+		require.OK(s.t, <-results)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/storage/store/postgres/pgtest"
 )
@@ -27,7 +28,7 @@ type counts struct {
 
 func (n *node) drill() (found counts) {
 	n.t.Helper()
-	must(n.t, json.Unmarshal([]byte(n.cluster("drill", "west", "--json")), &found))
+	require.OK(n.t, json.Unmarshal([]byte(n.cluster("drill", "west", "--json")), &found))
 	return found
 }
 
@@ -37,10 +38,10 @@ func (n *node) storeEachKind(name string) {
 	user := n.users[0]
 	n.call("PATCH", "/orgs/"+user.org+"/recording", object{"enabled": true}, nil)
 	away := n.client(user.resuming("away-" + name))
-	must(n.t, errors.Join(away.subscribe(name, 1), away.Close()))
-	must(n.t, n.client(user.as("writer")).publish(name, `{"bar":2}`, true))
+	require.OK(n.t, errors.Join(away.subscribe(name, 1), away.Close()))
+	require.OK(n.t, n.client(user.as("writer")).publish(name, `{"bar":2}`, true))
 	n.keepmq("artifact", "push", name, "1", n.file("image", "image "+name), "--org", user.org)
-	await(n.t, "the reading is recorded", func() error {
+	require.EventuallyOK(n.t, timeout, "the reading is recorded", func() error {
 		out, _ := n.run("history", "export", "--org", user.org)
 		return matches(name+",bar,2", out)
 	})
@@ -55,7 +56,7 @@ func absent(path string) error {
 func onlyMatch(t *testing.T, pattern string) string {
 	t.Helper()
 	found, err := filepath.Glob(pattern)
-	must(t, errors.Join(err, expect(len(found) == 1, "%s matches %v", pattern, found)))
+	require.OK(t, errors.Join(err, expect(len(found) == 1, "%s matches %v", pattern, found)))
 	return found[0]
 }
 
@@ -68,12 +69,12 @@ func TestDrillOfAStandby(t *testing.T) {
 	s.inStep()
 	check := func(n *node) {
 		t.Helper()
-		await(t, "the drill finds everything", func() error {
+		require.EventuallyOK(t, timeout, "the drill finds everything", func() error {
 			found := n.drill()
 			complete := found.Queued > 0 && found.Retained > 0 && found.Readings > 0 && found.Files == 1 && !found.Control.Before(stored)
 			return expect(complete && (found.Node == n.id) == (n != primary), "%v found %+v", n, found)
 		})
-		must(t, absent(filepath.Join(n.data, "cluster/drill")))
+		require.OK(t, absent(filepath.Join(n.data, "cluster/drill")))
 	}
 	primary.refuses("east", "drill", "east")
 	west[0].doctorSays("ok +server: is a standby")
@@ -87,23 +88,23 @@ func TestDrillOfAStandby(t *testing.T) {
 	west[1].kill()
 	n := west[0]
 	n.kill()
-	must(t, os.MkdirAll(filepath.Join(n.data, "cluster/drill/0"), 0o700))
+	require.OK(t, os.MkdirAll(filepath.Join(n.data, "cluster/drill/0"), 0o700))
 	n.start()
 	n.localStatus("the node answers", func(health.Cluster) bool { return true })
-	must(t, absent(filepath.Join(n.data, "cluster/drill")))
-	await(t, "the node has replayed its logs", func() error {
+	require.OK(t, absent(filepath.Join(n.data, "cluster/drill")))
+	require.EventuallyOK(t, timeout, "the node has replayed its logs", func() error {
 		out, _ := n.run("cluster", "--data", n.data, "drill", "west")
 		return matches(`(?s)Drill passed.*Queued messages: +[1-9].*Artifact files: +1`, out)
 	})
 
 	file := onlyMatch(t, filepath.Join(n.data, "cluster/0/state-*/artifacts", s.users[0].org, "*"))
-	must(t, os.Truncate(file, 10))
+	require.OK(t, os.Truncate(file, 10))
 	n.refuses("pump@1 is missing, or does not match its digest", "drill", "west")
 	if os.Geteuid() == 0 {
 		defer n.fillDisk()()
 		n.refuses("no room for the drill", "drill", "west")
 	}
-	must(t, absent(filepath.Join(n.data, "cluster/drill")))
+	require.OK(t, absent(filepath.Join(n.data, "cluster/drill")))
 }
 
 // returnAsStandby starts the killed primary, and waits until it follows the promoted region.
@@ -130,8 +131,8 @@ func TestExportOfAFormerPrimary(t *testing.T) {
 	old.returnAsStandby()
 	west[0].keepmq("key", "rotate")
 
-	must(t, matches(`west .* all `, old.cluster("former", "list")))
-	must(t, matches(`(?s)user.delete +\S*`+revoked.name+`.*Exported to`, old.cluster("former", "export", "first")))
+	require.OK(t, matches(`west .* all `, old.cluster("former", "list")))
+	require.OK(t, matches(`(?s)user.delete +\S*`+revoked.name+`.*Exported to`, old.cluster("former", "export", "first")))
 	old.refuses("overwrites nothing", "former", "export", "first")
 	old.cluster("former", "export", "gap", "--since", cut.Format(time.RFC3339Nano))
 	export := onlyMatch(t, filepath.Join(s.home, "gap/*"))
@@ -147,28 +148,28 @@ func TestExportOfAFormerPrimary(t *testing.T) {
 	} {
 		file := onlyMatch(t, filepath.Join(export, strings.Replace(name, "*", org, 1)))
 		text, err := os.ReadFile(file)
-		must(t, errors.Join(err, matches(want, string(text)), expect(!strings.Contains(string(text), "early"), "%s has %s", name, text)))
+		require.OK(t, errors.Join(err, matches(want, string(text)), expect(!strings.Contains(string(text), "early"), "%s has %s", name, text)))
 		info, err := os.Stat(file)
-		must(t, errors.Join(err, expect(info.Mode() == 0o600, "%s has mode %v", name, info.Mode())))
+		require.OK(t, errors.Join(err, expect(info.Mode() == 0o600, "%s has mode %v", name, info.Mode())))
 	}
-	must(t, absent(filepath.Join(export, "unfinished")))
+	require.OK(t, absent(filepath.Join(export, "unfinished")))
 	west[0].keepmq("history", "import", filepath.Join(export, "orgs", org, "readings.csv"), "--org", org)
 
 	old.stop()
 	former := onlyMatch(t, filepath.Join(old.data, "cluster/former/*"))
-	must(t, os.RemoveAll(filepath.Join(former, "2")))
-	must(t, matches(`(?s)not recorded in the audit log.*partial.*lacks group 2`, old.cluster("former", "export", "partial")))
-	must(t, os.Truncate(filepath.Join(former, "1/log"), 5))
+	require.OK(t, os.RemoveAll(filepath.Join(former, "2")))
+	require.OK(t, matches(`(?s)not recorded in the audit log.*partial.*lacks group 2`, old.cluster("former", "export", "partial")))
+	require.OK(t, os.Truncate(filepath.Join(former, "1/log"), 5))
 	old.refuses(`(?s)user.delete.*Readings: +[1-9].*group 1: .*damaged.*do not discard`, "former", "export", "broken")
-	must(t, os.RemoveAll(filepath.Join(former, "0")))
+	require.OK(t, os.RemoveAll(filepath.Join(former, "0")))
 	old.refuses("lacks group 0", "former", "export", "keyless")
 	old.refuses("cannot be audited", "former", "discard", "--yes")
 
 	old.returnAsStandby()
 	old.refuses("nothing was deleted", "former", "discard")
 	old.cluster("former", "discard", "--yes")
-	must(t, absent(former))
-	must(t, matches(`(?s)cluster.former.export.*cluster.former.discard`, west[0].keepmq("audit", "export")))
+	require.OK(t, absent(former))
+	require.OK(t, matches(`(?s)cluster.former.export.*cluster.former.discard`, west[0].keepmq("audit", "export")))
 }
 
 // The old primary's disk has the gap even if the node never becomes a standby.
@@ -187,23 +188,23 @@ func TestRemovedPrimaryExportsAndServesNoMore(t *testing.T) {
 	old.kill()
 
 	old.start()
-	await(t, "the log says why the node waits", func() error { return matches("WARN.*standby has not taken over", old.read("log")) })
+	require.EventuallyOK(t, timeout, "the log says why the node waits", func() error { return matches("WARN.*standby has not taken over", old.read("log")) })
 	old.kill()
 	s.promote("west")
 
 	gap := `(?s)user.delete +\S*` + revoked.name + `.*Queued messages: +[1-9].*Readings: +[1-9].*Artifact files: +1`
-	must(t, matches("--stopped", old.cluster("former", "list")))
+	require.OK(t, matches("--stopped", old.cluster("former", "list")))
 	old.refuses("needs --since", "former", "export", "all", "--stopped")
-	must(t, matches(gap, old.cluster("former", "export", "cut-off", "--stopped", "--since", since)))
+	require.OK(t, matches(gap, old.cluster("former", "export", "cut-off", "--stopped", "--since", since)))
 
-	must(t, matches("--stopped", west[0].cluster("remove", "1")))
+	require.OK(t, matches("--stopped", west[0].cluster("remove", "1")))
 	s.healRegions()
 	old.start()
 	old.checkRemoved()
 	west[0].stop()
 	old.start()
-	must(t, expect(old.exitCode() != 0, "the removed node has started again"))
-	must(t, matches(gap, old.cluster("former", "export", "removed", "--stopped", "--since", since)))
+	require.OK(t, expect(old.exitCode() != 0, "the removed node has started again"))
+	require.OK(t, matches(gap, old.cluster("former", "export", "removed", "--stopped", "--since", since)))
 }
 
 func TestStandbyWithPostgres(t *testing.T) {
@@ -212,8 +213,8 @@ func TestStandbyWithPostgres(t *testing.T) {
 	dir := t.TempDir()
 	hosts := func(servers ...*pgtest.Server) { // a node reads these files each time that it opens the database
 		c := pgtest.Hosts(servers...)
-		must(t, os.WriteFile(dir+"/dsn", []byte(c.DSN.Reveal()), 0o600))
-		must(t, os.WriteFile(dir+"/owner", []byte(c.OwnerDSN.Reveal()), 0o600))
+		require.OK(t, os.WriteFile(dir+"/dsn", []byte(c.DSN.Reveal()), 0o600))
+		require.OK(t, os.WriteFile(dir+"/owner", []byte(c.OwnerDSN.Reveal()), 0o600))
 	}
 	hosts(database)
 	config := fmt.Sprintf("store: {driver: postgres, dsn_file: %q, owner_dsn_file: %q}", dir+"/dsn", dir+"/owner")
@@ -226,7 +227,7 @@ func TestStandbyWithPostgres(t *testing.T) {
 	hosts(replica, database)
 	old.keepmq("key", "rotate")
 	began := time.Now()
-	must(t, matches("Drill passed", n.cluster("drill", "west")))
+	require.OK(t, matches("Drill passed", n.cluster("drill", "west")))
 	hosts(replica)
 	old.refuses("must also name the writable server", "switch", "west")
 
@@ -242,22 +243,22 @@ func TestStandbyWithPostgres(t *testing.T) {
 	old.kill()
 	hosts(replica)
 	var plan struct{ Complete struct{ Control time.Time } }
-	await(t, "the standby misses the primary", func() error {
+	require.EventuallyOK(t, timeout, "the standby misses the primary", func() error {
 		out, _ := n.run("cluster", "--data", n.data, "promote", "west", "--dry-run", "--json")
 		return expect(json.Unmarshal([]byte(out), &plan) == nil && !plan.Complete.Control.IsZero(), "%s", out)
 	})
 	complete := plan.Complete.Control
-	must(t, expect(complete.After(began) && complete.Before(lost), "complete up to %v, not between %v and %v", complete, began, lost))
-	must(t, os.WriteFile(dir+"/dsn", []byte(pgtest.New(t).DSN.Reveal()), 0o600))
+	require.OK(t, expect(complete.After(began) && complete.Before(lost), "complete up to %v, not between %v and %v", complete, began, lost))
+	require.OK(t, os.WriteFile(dir+"/dsn", []byte(pgtest.New(t).DSN.Reveal()), 0o600))
 	n.refuses("not this installation's", "promote", "west", "--yes")
 	hosts(replica)
 	s.promote("west")
 	old.returnAsStandby()
 
 	old.refuses("--config", "former", "export", "none")
-	must(t, matches("names its former server", old.cluster("former", "export", "new", "--config", s.args[1])))
+	require.OK(t, matches("names its former server", old.cluster("former", "export", "new", "--config", s.args[1])))
 	hosts(database)
-	must(t, matches(`user.delete +\S*`+revoked.name, old.cluster("former", "export", "old", "--config", s.args[1])))
+	require.OK(t, matches(`user.delete +\S*`+revoked.name, old.cluster("former", "export", "old", "--config", s.args[1])))
 	hosts(replica)
 	s.switchTo("main")
 }

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // TestStandbyRate logs the rate of stored messages with a standby, as a share of that without one. The servers
@@ -47,7 +49,7 @@ func TestStandbyRate(t *testing.T) {
 
 func pin(t *testing.T, pid int, cores string) {
 	out, err := exec.Command("taskset", "--all-tasks", "--cpu-list", "--pid", cores, fmt.Sprint(pid)).CombinedOutput()
-	must(t, expect(err == nil, "taskset: %v: %s", err, out))
+	require.OK(t, expect(err == nil, "taskset: %v: %s", err, out))
 }
 
 // storedRate returns how many retained messages of 256 bytes are acknowledged a second. Each publisher has one in flight.

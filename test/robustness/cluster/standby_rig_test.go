@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 )
 
@@ -23,7 +24,7 @@ func newRegions(t *testing.T, o options, standbys int) (s *site, west []*node) {
 // localStatus waits until the node's own view of the cluster passes check.
 func (n *node) localStatus(what string, check func(health.Cluster) bool) (c health.Cluster) {
 	n.t.Helper()
-	await(n.t, what, func() error {
+	require.EventuallyOK(n.t, timeout, what, func() error {
 		c = health.Cluster{}
 		out, err := n.run("cluster", "--data", n.data, "status", "--json")
 		if err == nil {
@@ -56,7 +57,7 @@ func (s *site) swapRegions() {
 func (s *site) switchTo(region string) {
 	s.t.Helper()
 	s.inStep()
-	await(s.t, "the regions are switched", func() error { // it is refused while replicas move
+	require.EventuallyOK(s.t, timeout, "the regions are switched", func() error { // it is refused while replicas move
 		out, err := s.nodes[0].run("cluster", "--data", s.nodes[0].data, "switch", region)
 		return expect(err == nil, "%s", out)
 	})

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/faultproxy"
 	"github.com/keepmq/keepmq/test/framework/routedb"
 )
@@ -40,7 +41,7 @@ func TestServicesFollowThePrimary(t *testing.T) {
 	s.served(broker)
 	p.sendRound(broker)
 	p.arrived(west)
-	must(t, expect(slices.Equal(p.epochs(), epochs), "the switch changed the route's epochs from %v to %v", epochs, p.epochs()))
+	require.OK(t, expect(slices.Equal(p.epochs(), epochs), "the switch changed the route's epochs from %v to %v", epochs, p.epochs()))
 	west.readingsBeyond(west.readingsBeyond(readings))
 	west.says("State: +running", fleet...)
 	s.checkRefused(revoked, west, broker)
@@ -60,7 +61,7 @@ func TestServicesFollowThePrimary(t *testing.T) {
 	p.sendRound(broker)
 	p.arrived(main)
 	for _, epoch := range p.epochs() {
-		must(t, expect(!slices.Contains(epochs, epoch), "the route still has epoch %s", epoch))
+		require.OK(t, expect(!slices.Contains(epochs, epoch), "the route still has epoch %s", epoch))
 	}
 	main.readingsBeyond(readings)
 	main.says("halted(?s:.*)standby region", fleet...)
@@ -75,7 +76,7 @@ func (p *plant) epochs() []string {
 // readingsBeyond waits until the history of the device first has the given rows and more, each once, and returns all.
 func (n *node) readingsBeyond(earlier []string) (rows []string) {
 	n.t.Helper()
-	await(n.t, "the agent's history is whole, and grows", func() error {
+	require.EventuallyOK(n.t, timeout, "the agent's history is whole, and grows", func() error {
 		out, err := n.run("history", "export", "first", "--org", n.initial.Org)
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, out)
@@ -101,7 +102,7 @@ func (s *site) revokeWithFrozenStandby(broker *node) []account {
 	primary.says(v.accounts[0].name, "client", "list", "--json", "--org", v.accounts[0].org)
 	v.revoke(primary)
 	for _, c := range v.conns {
-		must(s.t, matches("DISCONNECT", c.receives("")))
+		require.OK(s.t, matches("DISCONNECT", c.receives("")))
 	}
 	s.served(primary, broker)
 	return v.accounts
@@ -112,9 +113,9 @@ func (s *site) checkRefused(accounts []account, nodes ...*node) {
 	s.t.Helper()
 	for _, n := range nodes {
 		for _, a := range accounts {
-			await(s.t, "a revoked account is refused", func() error {
+			require.EventuallyOK(s.t, timeout, "a revoked account is refused", func() error {
 				_, err := n.connect(a.as("revoked"), timeout)
-				must(s.t, expect(err != nil, "%v accepts the revoked account %s", n, a.name))
+				require.OK(s.t, expect(err != nil, "%v accepts the revoked account %s", n, a.name))
 				return matches("CONNACK 0x8[67]", err)
 			})
 		}

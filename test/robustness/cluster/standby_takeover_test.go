@@ -9,13 +9,14 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
 // sendsClientsTo waits until a standby refuses everything but /healthz, and names the primary.
 func (n *node) sendsClientsTo(primary *node) {
 	_, port, _ := net.SplitHostPort(primary.mqtt)
-	await(n.t, "the standby names the primary", func() error {
+	require.EventuallyOK(n.t, timeout, "the standby names the primary", func() error {
 		nc, err := tls.DialWithDialer(dialer(timeout), "tcp", n.mqtt, n.tls)
 		if err != nil {
 			return err
@@ -29,17 +30,17 @@ func (n *node) sendsClientsTo(primary *node) {
 		}
 		return expect(ack.Code == mqtt.UseAnotherServer && ack.Properties.ServerReference.Or("") == "localhost:"+port, "CONNACK %+v", ack)
 	})
-	must(n.t, matches("503.*is a standby", n.do(n.token, http.MethodGet, "/orgs", nil, nil)))
+	require.OK(n.t, matches("503.*is a standby", n.do(n.token, http.MethodGet, "/orgs", nil, nil)))
 	for path, want := range map[string]string{"/readyz": "503.*is a standby", "/healthz": "200"} {
 		answer, err := n.clientOf(n.ports()).Request(http.MethodGet, path, "")
-		must(n.t, errors.Join(err, matches(want, answer)))
+		require.OK(n.t, errors.Join(err, matches(want, answer)))
 	}
 }
 
 // says waits until a command's output matches.
 func (n *node) says(pattern string, args ...string) {
 	n.t.Helper()
-	await(n.t, "the command says "+pattern, func() error {
+	require.EventuallyOK(n.t, timeout, "the command says "+pattern, func() error {
 		out, _ := n.run(args...) // the pattern decides
 		return matches(pattern, out)
 	})
@@ -68,7 +69,7 @@ func TestPromotionActsAsARestore(t *testing.T) {
 	setBack := west.saveGroups("0")
 	main.call(http.MethodPost, "/orgs", object{"id": "late00", "profile": "plain"}, nil)
 	stranded := main.client(main.newUser("late00").resuming("stranded"))
-	must(t, stranded.publish("secret", "of the first owner", true))
+	require.OK(t, stranded.publish("secret", "of the first owner", true))
 	s.inStep()
 	s.cutRegions()
 	setBack()
@@ -78,18 +79,18 @@ func TestPromotionActsAsARestore(t *testing.T) {
 	west.says("cancelled", "command", "list", s.initial.Device.ID, "--org", org)
 	west.says("including revocations", "alert", "list", "--json", "--org", org)
 	west.says("firmware.*available(?s:.*)missing.*quarantined", "artifact", "list", "--org", org)
-	must(t, matches("404", west.do(s.token, http.MethodGet, "/orgs/gone00", nil, nil)))
+	require.OK(t, matches("404", west.do(s.token, http.MethodGet, "/orgs/gone00", nil, nil)))
 	west.call(http.MethodPost, "/orgs", object{"id": "late00", "profile": "plain"}, nil)
 	inherited, err := west.client(west.newUser("late00").as("reader")).retained("secret")
-	must(t, errors.Join(err, matches("^$", inherited)))
+	require.OK(t, errors.Join(err, matches("^$", inherited)))
 
 	s.healRegions()
-	must(t, matches("DISCONNECT", stranded.receives("")))
+	require.OK(t, matches("DISCONNECT", stranded.receives("")))
 	s.inStep()
 	main.sendsClientsTo(west)
 	client := west.client(s.users[0].as("connected"))
 	s.switchTo("main") // a node that logs damage fails the test
-	must(t, matches("DISCONNECT 0x9c", client.receives("")))
+	require.OK(t, matches("DISCONNECT 0x9c", client.receives("")))
 	west.sendsClientsTo(main)
 	main.checkRetained("before", "after")
 }
@@ -97,9 +98,9 @@ func TestPromotionActsAsARestore(t *testing.T) {
 // removeArtifacts deletes the files of an organisation's artifacts from the node's replica.
 func (n *node) removeArtifacts(org string) {
 	files, err := filepath.Glob(filepath.Join(n.data, "cluster", "*", "*", "*", org, "*"))
-	must(n.t, expect(err == nil && len(files) > 0, "no files of artifacts: %v", err))
+	require.OK(n.t, expect(err == nil && len(files) > 0, "no files of artifacts: %v", err))
 	for _, file := range files {
-		must(n.t, os.Remove(file))
+		require.OK(n.t, os.Remove(file))
 	}
 }
 
@@ -109,8 +110,8 @@ func (n *node) saveGroups(numbers ...string) (setBack func()) {
 	replace := func(to, from string) {
 		n.stop()
 		for _, number := range numbers {
-			must(n.t, os.RemoveAll(filepath.Join(to, number)))
-			must(n.t, os.CopyFS(filepath.Join(to, number), os.DirFS(filepath.Join(from, number))))
+			require.OK(n.t, os.RemoveAll(filepath.Join(to, number)))
+			require.OK(n.t, os.CopyFS(filepath.Join(to, number), os.DirFS(filepath.Join(from, number))))
 		}
 		n.start()
 	}
@@ -131,7 +132,7 @@ func TestPromotionOfUnevenGroups(t *testing.T) {
 	}
 	main.keepmq("history", "enable", "--org", user.org)
 	record := func(n *node, device, value string) {
-		must(t, n.client(user.as("writer")).publish("data/"+device, `{"level":`+value+`}`, true))
+		require.OK(t, n.client(user.as("writer")).publish("data/"+device, `{"level":`+value+`}`, true))
 		n.says(value, "history", "list", "pump:"+device, "--org", user.org)
 	}
 	record(main, "erased", "1111.5")
@@ -147,11 +148,11 @@ func TestPromotionOfUnevenGroups(t *testing.T) {
 	s.promote("west")
 
 	record(west, "kept", "3333.5")
-	await(t, "the erasure is repeated", func() error {
+	require.EventuallyOK(t, timeout, "the erasure is repeated", func() error {
 		c := west.client(user.as("reader"))
 		defer c.Close()
 		value, err := c.retained("data/erased")
 		return errors.Join(err, matches("^$", value))
 	})
-	must(t, west.client(s.users[1].as("everywhere")).subscribe("#", 1))
+	require.OK(t, west.client(s.users[1].as("everywhere")).subscribe("#", 1))
 }

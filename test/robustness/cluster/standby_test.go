@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
@@ -61,7 +62,7 @@ func TestRegionsSwitch(t *testing.T) {
 			s.healRegions()
 		}
 		s.swapRegions()
-		await(t, "the regions are switched", func() error {
+		require.EventuallyOK(t, timeout, "the regions are switched", func() error {
 			out, err := s.nodes[0].run("cluster", "--data", s.nodes[0].data, "switch", region)
 			return expect(err == nil, "%s", out)
 		})
@@ -69,14 +70,14 @@ func TestRegionsSwitch(t *testing.T) {
 		t.Logf("switch %d took %v", i+1, time.Since(began).Round(time.Millisecond))
 	}
 	s.load.finish()
-	must(t, matches("from region west to main", audit()))
+	require.OK(t, matches("from region west to main", audit()))
 }
 
 // interruptSwitch begins a switch, and cuts the link in the middle of it.
 func (s *site) interruptSwitch(region string) {
 	n := s.nodes[0]
 	command := exec.Command(n.program, "cluster", "--data", n.data, "switch", region)
-	must(s.t, n.network.inside(command.Start))
+	require.OK(s.t, n.network.inside(command.Start))
 	n.localStatus("the switch has begun", func(c health.Cluster) bool { return c.Region == region })
 	time.Sleep(rand.N(500 * time.Millisecond))
 	s.cutRegions()
@@ -92,7 +93,7 @@ func TestRegionsPromoteDuringSwitch(t *testing.T) {
 	for _, survivor := range []string{"west", "main"} {
 		t.Run(survivor, func(t *testing.T) {
 			s := flaggedRegions(t)
-			must(t, s.nodes[0].client(s.users[0].as("writer")).publish("kept", "yes", true))
+			require.OK(t, s.nodes[0].client(s.users[0].as("writer")).publish("kept", "yes", true))
 			s.interruptSwitch("west")
 			if survivor == "main" {
 				s.swapRegions()
@@ -100,13 +101,13 @@ func TestRegionsPromoteDuringSwitch(t *testing.T) {
 			for _, n := range s.nodes {
 				n.kill()
 			}
-			await(t, "the survivor is promoted", func() error {
+			require.EventuallyOK(t, timeout, "the survivor is promoted", func() error {
 				out, err := s.standby[0].run("cluster", "--data", s.standby[0].data, "promote", survivor, "--yes")
 				return expect(err == nil, "%s", out)
 			})
 			s.served(s.standby...)
 			value, err := s.standby[0].client(s.users[0].as("reader")).retained("kept")
-			must(t, errors.Join(err, matches("^yes$", value)))
+			require.OK(t, errors.Join(err, matches("^yes$", value)))
 		})
 	}
 }
@@ -116,7 +117,7 @@ func TestRegionsDisaster(t *testing.T) {
 	s := flaggedRegions(t)
 	east, west, user := s.nodes[0], s.standby[0], s.users[0]
 	reader := east.client(user.resuming("reader"))
-	must(t, reader.subscribe("numbers", 1))
+	require.OK(t, reader.subscribe("numbers", 1))
 	reader.Close()
 	var acknowledged []time.Time
 	var writing sync.WaitGroup
@@ -139,13 +140,13 @@ func TestRegionsDisaster(t *testing.T) {
 
 	west.refuses(`(?s)acknowledged up to.*revocations.*Type yes.*nothing was promoted`, "promote", "west")
 	var plan struct{ Complete struct{ Messages time.Time } }
-	must(t, json.Unmarshal([]byte(west.cluster("promote", "west", "--dry-run", "--json")), &plan))
+	require.OK(t, json.Unmarshal([]byte(west.cluster("promote", "west", "--dry-run", "--json")), &plan))
 	s.promote("west")
-	must(t, west.client(early.as("writer")).publish("numbers", "end", false))
+	require.OK(t, west.client(early.as("writer")).publish("numbers", "end", false))
 	kept := west.client(user.resuming("reader")).countNumbers(t)
-	must(t, expect(kept > 0 && kept < len(acknowledged), "%d of %d messages were kept", kept, len(acknowledged)))
+	require.OK(t, expect(kept > 0 && kept < len(acknowledged), "%d of %d messages were kept", kept, len(acknowledged)))
 	margin := acknowledged[kept].Sub(plan.Complete.Messages)
-	must(t, expect(margin > 0, "a message is missing from %v before the reported time", -margin))
+	require.OK(t, expect(margin > 0, "a message is missing from %v before the reported time", -margin))
 	t.Logf("%d of %d messages were kept; the first missing one is from %v after the reported time", kept, len(acknowledged), margin)
 
 	// The old region waits. If it is told not to, both serve until they meet.
@@ -153,26 +154,26 @@ func TestRegionsDisaster(t *testing.T) {
 		n.start()
 	}
 	east.localStatus("the old region waits", func(c health.Cluster) bool { return matches("cluster resume", c.Problems) == nil })
-	must(t, expect(east.probe(user) != nil, "the old region serves by itself"))
+	require.OK(t, expect(east.probe(user) != nil, "the old region serves by itself"))
 	east.cluster("resume", "--yes")
-	await(t, "the old region serves", func() error { return east.probe(late) })
+	require.EventuallyOK(t, timeout, "the old region serves", func() error { return east.probe(late) })
 	s.healRegions()
 	west.localStatus("the old region has set its data aside", func(c health.Cluster) bool { return matches("former export", c.Problems) == nil })
 	s.switchTo("main")
-	must(t, east.probe(early))
-	must(t, expect(east.probe(late) != nil, "an account from the gap is back"))
-	must(t, matches("cluster.promote", east.keepmq("audit", "export")))
+	require.OK(t, east.probe(early))
+	require.OK(t, expect(east.probe(late) != nil, "an account from the gap is back"))
+	require.OK(t, matches("cluster.promote", east.keepmq("audit", "export")))
 }
 
 // countNumbers receives 0, 1, 2 and so on until "end".
 func (c *conn) countNumbers(t *testing.T) int {
 	for count := 0; ; count++ {
 		p, err := next[*mqtt.Publish](c)
-		must(t, err)
+		require.OK(t, err)
 		if string(p.Payload) == "end" {
 			return count
 		}
-		must(t, expect(string(p.Payload) == fmt.Sprint(count), "received %s, want %d", p.Payload, count))
+		require.OK(t, expect(string(p.Payload) == fmt.Sprint(count), "received %s, want %d", p.Payload, count))
 		c.send(&mqtt.Ack{Type: mqtt.PUBACK, PacketID: p.PacketID})
 	}
 }
@@ -185,19 +186,19 @@ func TestStandbyOfSingleServerWithFullDisk(t *testing.T) {
 	s := newServer(t, options{})
 	east := s.nodes[0]
 	east.refuses("lower-case letters", "invite", "--standby", "")
-	must(t, matches("restarted as a cluster of one", east.cluster("invite", "--standby", "west")))
+	require.OK(t, matches("restarted as a cluster of one", east.cluster("invite", "--standby", "west")))
 	s.standby = []*node{s.invite("--standby", "west")}
 	s.inStep()
 	free := s.standby[0].fillDisk()
 	s.served(east)
 	writer := east.client(s.users[0].as("writer"))
 	for i := range 100 {
-		must(t, writer.publish("large", fmt.Sprint(i, strings.Repeat(" ", 10_000)), true))
+		require.OK(t, writer.publish("large", fmt.Sprint(i, strings.Repeat(" ", 10_000)), true))
 	}
 	east.localStatus("the full disk shows", func(c health.Cluster) bool { return matches("disk of standby node 2", c.Problems) == nil })
 	east.refuses("nothing was switched", "switch", "west")
 	free()
 	s.switchTo("west")
 	value, err := s.nodes[0].client(s.users[0].as("reader")).retained("large")
-	must(t, errors.Join(err, matches("^99 ", value)))
+	require.OK(t, errors.Join(err, matches("^99 ", value)))
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
 
@@ -26,11 +27,11 @@ func TestStateOutlastsItsLeader(t *testing.T) {
 	control.call("POST", org+"/users", object{"name": backend.name, "rules": rules}, &backend)
 	control.kill()
 	s.served(others...)
-	await(t, "the defaults are set", func() error {
+	require.EventuallyOK(t, timeout, "the defaults are set", func() error {
 		return others[1].do(others[1].token, "PATCH", org+"/types/pump/desired-state", object{"desired": object{"mode": "eco"}}, nil)
 	})
 
-	await(t, "the device has applied its state", func() error {
+	require.EventuallyOK(t, timeout, "the device has applied its state", func() error {
 		device, err := others[0].connect(user.as("device"), timeout)
 		if err != nil {
 			return err
@@ -41,10 +42,10 @@ func TestStateOutlastsItsLeader(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		must(t, matches(`^{"version":[23],"state":{"interval":30,"mode":"eco"}}$`, string(p.Payload)))
+		require.OK(t, matches(`^{"version":[23],"state":{"interval":30,"mode":"eco"}}$`, string(p.Payload)))
 		return device.publish("state/"+user.name+"/reported", `{"interval":30,"mode":"eco"}`, false)
 	})
-	await(t, "it has caught up", func() error {
+	require.EventuallyOK(t, timeout, "it has caught up", func() error {
 		var got struct {
 			Version  int
 			CaughtUp bool `json:"caught_up"`
@@ -54,7 +55,7 @@ func TestStateOutlastsItsLeader(t *testing.T) {
 		}
 		return matches(`^{3 true}$`, got)
 	})
-	await(t, "jobs and named shadows work across nodes", func() error { return useAWSTopics(others[0], others[1], user, backend) })
+	require.EventuallyOK(t, timeout, "jobs and named shadows work across nodes", func() error { return useAWSTopics(others[0], others[1], user, backend) })
 	control.start()
 	s.finish()
 }

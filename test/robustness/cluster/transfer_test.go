@@ -3,6 +3,8 @@ package cluster
 import (
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // An organisation is exported through one follower, and imported through the other.
@@ -18,7 +20,7 @@ func TestTransferThroughFollowers(t *testing.T) {
 	key := strings.TrimSpace(followers[1].keepmq("org", "move-key"))
 	followers[0].keepmq("org", "export", "source", "--to", file, "--secrets-for", key)
 	followers[1].fails("choose another with --id", "org", "import", file) // after its secrets have opened
-	must(t, matches(`MQTT users +1\n(?s:.*)retained messages +1\n`, followers[1].keepmq("org", "import", file, "--id", "copied", "--new-secrets")))
-	must(t, matches("^on", followers[0].keepmq("retained", "show", "lamp", "--org", "copied")))
+	require.OK(t, matches(`MQTT users +1\n(?s:.*)retained messages +1\n`, followers[1].keepmq("org", "import", file, "--id", "copied", "--new-secrets")))
+	require.OK(t, matches("^on", followers[0].keepmq("retained", "show", "lamp", "--org", "copied")))
 	s.finish()
 }

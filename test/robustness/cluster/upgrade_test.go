@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/routedb"
 	"github.com/keepmq/keepmq/test/framework/server"
 )
@@ -45,7 +46,7 @@ func TestRollingUpgrade(t *testing.T) {
 	c.check(server.Program(t))
 	control.storeVersion("2")
 	newOrg := func() error { return control.do(s.token, "POST", "/orgs", object{"id": "newer0"}, nil) }
-	must(t, matches(fmt.Sprint("409 .*a new organisation must wait .*", others[1], " is too old"), newOrg()))
+	require.OK(t, matches(fmt.Sprint("409 .*a new organisation must wait .*", others[1], " is too old"), newOrg()))
 	control.keepmq("org", "set", "plant0", "--partitions", "4", "--yes")
 	s.balanceLeaders()
 	control.cluster("verify")
@@ -53,7 +54,7 @@ func TestRollingUpgrade(t *testing.T) {
 	c.upgrade(others[1])
 	c.upgrade(s.brokers[1])
 	control.keepmq("org", "set", "plant0", "--partitions", "5", "--yes") // the first layout that the last release could not read
-	must(t, newOrg())
+	require.OK(t, newOrg())
 	c.residents.disturb("balance", nil, s.balanceLeaders)
 	c.checkWork()
 	others[1].checkData()
@@ -79,8 +80,8 @@ func (c *mixedCluster) upgrade(n *node) {
 // check is checkWork for a cluster in which a program leads control, and both releases lead messages.
 func (c *mixedCluster) check(control string) {
 	c.t.Helper()
-	must(c.t, expect(c.leader(0).program == control, "control is not led by %s", control))
-	must(c.t, expect(c.leader(1).program != c.leader(2).program, "one release leads all messages"))
+	require.OK(c.t, expect(c.leader(0).program == control, "control is not led by %s", control))
+	require.OK(c.t, expect(c.leader(1).program != c.leader(2).program, "one release leads all messages"))
 	c.checkWork()
 }
 

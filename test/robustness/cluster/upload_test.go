@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // The next leader continues an upload from the parts that the last one has stored.
@@ -21,18 +23,18 @@ func TestUploadAcrossAChangeOfLeader(t *testing.T) {
 	digest := fmt.Sprintf("%x", sha256.Sum256([]byte(firmware)))
 	other.call("POST", uploads, object{"name": "firmware", "version": "1", "size": len(firmware), "sha256": digest}, &upload)
 	req, err := http.NewRequest(http.MethodPatch, "https://"+other.https+"/api/v1"+uploads+"/"+upload.ID, strings.NewReader(firmware[:1200<<10]))
-	must(t, err)
+	require.OK(t, err)
 	req.Header.Set("Authorization", "Bearer "+other.token)
 	req.Header.Set("Upload-Offset", "0")
 	res, err := web(other.tls).Do(req)
-	must(t, err)
-	must(t, errors.Join(res.Body.Close(), matches("^204", res.Status)))
+	require.OK(t, err)
+	require.OK(t, errors.Join(res.Body.Close(), matches("^204", res.Status)))
 
 	s.outage("leader killed", leader.kill, s.except(leader)...)
 	s.setNodes(s.except(leader))
-	must(t, matches("Resuming after 1.2 MiB", other.keepmq("artifact", "push", "firmware", "1", s.file("firmware", firmware), "--org", org)))
+	require.OK(t, matches("Resuming after 1.2 MiB", other.keepmq("artifact", "push", "firmware", "1", s.file("firmware", firmware), "--org", org)))
 	file := filepath.Join(other.home, s.name())
 	other.keepmq("artifact", "pull", "firmware@1", "--out", file, "--org", org)
 	content, err := os.ReadFile(file)
-	must(t, errors.Join(err, expect(string(content) == firmware, "the artifact has changed")))
+	require.OK(t, errors.Join(err, expect(string(content) == firmware, "the artifact has changed")))
 }

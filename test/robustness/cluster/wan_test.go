@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 const (
@@ -72,8 +74,8 @@ func (w *wan) carry(from, to *os.File) {
 
 func newNamespace(t *testing.T, host string) *namespace {
 	ns := &namespace{host: host}
-	must(t, onOtherNetwork(func() error { return unix.Unshare(unix.CLONE_NEWNET) }, ns.setUp))
-	t.Cleanup(func() { must(t, errors.Join(ns.tun.Close(), ns.handle.Close())) })
+	require.OK(t, onOtherNetwork(func() error { return unix.Unshare(unix.CLONE_NEWNET) }, ns.setUp))
+	t.Cleanup(func() { require.OK(t, errors.Join(ns.tun.Close(), ns.handle.Close())) })
 	return ns
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 	"github.com/keepmq/keepmq/test/framework/server"
@@ -117,18 +118,6 @@ func (f *freezer) isReady() bool {
 	return response.StatusCode == http.StatusOK
 }
 
-// until does step five times a second, for a minute at most, until it reports true.
-func (f *freezer) until(what string, step func() bool) {
-	f.T.Helper()
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(time.Minute); !step(); <-tick.C {
-		if time.Now().After(deadline) {
-			f.T.Fatalf("still waiting until %s", what)
-		}
-	}
-}
-
 // list returns the items at a path of the API, and none if it does not answer.
 func list[T any](f *freezer, path string) []T {
 	var page struct{ Items []T }
@@ -141,7 +130,7 @@ type alert struct{ Rule, Subject, Summary, State string }
 // awaitAlert waits for an alert of the first organisation.
 func (f *freezer) awaitAlert(rule, state string) (found alert) {
 	f.T.Helper()
-	f.until("the alert "+rule+" is "+state, func() bool {
+	require.Eventually(f.T, time.Minute, "the alert "+rule+" is "+state, func() bool {
 		f.restartIfEnded()
 		all := list[alert](f, "/orgs/"+f.Org+"/alerts?state="+state)
 		i := slices.IndexFunc(all, func(a alert) bool { return a.Rule == rule })
@@ -156,13 +145,13 @@ func (f *freezer) awaitAlert(rule, state string) (found alert) {
 // checkRecovery checks that a too warm reading raises its alarm within a minute, and that nothing acknowledged is lost.
 func (f *freezer) checkRecovery() {
 	f.T.Helper()
-	f.until("a too warm reading has raised its alarm", func() bool {
+	require.Eventually(f.T, time.Minute, "a too warm reading has raised its alarm", func() bool {
 		f.restartIfEnded()
 		f.send(`{"celsius": 19}`)
 		return f.isReady() && len(list[struct{}](f, "/orgs/"+f.Org+"/alarms")) > 0
 	})
 	device := f.Initial.Device.Type + ":" + f.Initial.Device.ID
-	f.until("all acknowledged readings are recorded", func() bool {
+	require.Eventually(f.T, time.Minute, "all acknowledged readings are recorded", func() bool {
 		f.restartIfEnded()
 		recorded := list[struct{ Value float64 }](f, "/orgs/"+f.Org+"/readings?channel=n&device="+device)
 		missing := func(value float64) bool { return !slices.Contains(recorded, struct{ Value float64 }{value}) }
@@ -218,9 +207,9 @@ func TestSweepOfFailingFiles(t *testing.T) {
 
 func failFiles(t *testing.T, kind fileKind, calls string, once bool) {
 	f := newFreezer(t)
-	f.until("a reading is acknowledged", f.report)
+	require.Eventually(t, time.Minute, "a reading is acknowledged", f.report)
 	fault := fixture.Inject(t, f.Server.PID(), calls, kind.files(f.Dir), once)
-	f.until("the fault has happened, and the server is not ready", func() bool {
+	require.Eventually(t, time.Minute, "the fault has happened, and the server is not ready", func() bool {
 		if fault.Hit() && !f.isReady() {
 			return true
 		}
@@ -229,14 +218,14 @@ func failFiles(t *testing.T, kind fileKind, calls string, once bool) {
 		return false
 	})
 	if !once && !strings.HasPrefix(kind.name, "database") { // which needs no new process
-		f.until("the server has ended", func() bool {
+		require.Eventually(t, time.Minute, "the server has ended", func() bool {
 			f.restartIfEnded()
 			return f.restarts > 0
 		})
 	}
 	fault.End()
 	f.checkRecovery()
-	f.until("the administrator has been told", func() bool {
+	require.Eventually(t, time.Minute, "the administrator has been told", func() bool {
 		return slices.ContainsFunc(list[alert](f, "/orgs/"+f.Org+"/alerts"), func(a alert) bool { return a.Rule == "server.failed" })
 	})
 }
@@ -249,7 +238,7 @@ func TestSweepOfFullDisks(t *testing.T) {
 		t.Run(fmt.Sprint("lasting=", lasting), func(t *testing.T) {
 			t.Parallel()
 			f := newFreezer(t)
-			f.until("a reading is acknowledged", f.report)
+			require.Eventually(t, time.Minute, "a reading is acknowledged", f.report)
 			for range 6 { // which nearly fills a table
 				f.fillTables()
 			}
@@ -258,7 +247,7 @@ func TestSweepOfFullDisks(t *testing.T) {
 			f.fillTables()
 			f.deleteChannel()
 			f.createUsers()
-			f.until("the server is not ready", func() bool { return !f.isReady() })
+			require.Eventually(t, time.Minute, "the server is not ready", func() bool { return !f.isReady() })
 			f.awaitAlert("disk.full", "open")
 			if lasting {
 				f.Server.Stop()

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/test/framework/fixture"
 	"github.com/keepmq/keepmq/test/framework/mailbox"
 )
@@ -21,7 +22,7 @@ func (f *freezer) doctorSays(pattern string) {
 	f.T.Helper()
 	const format = "{data: %q, mqtt: {listen: '127.0.0.1:%d'}, https: {listen: '127.0.0.1:%d'}}"
 	config := f.File("doctor.yaml", fmt.Sprintf(format, f.Dir, f.Server.MQTTPort, f.Server.HTTPSPort))
-	f.until("the doctor says "+pattern, func() bool {
+	require.Eventually(f.T, time.Minute, "the doctor says "+pattern, func() bool {
 		out, _ := f.Command("doctor", "--config", config).CombinedOutput() // a problem is status 1
 		return regexp.MustCompile(pattern).Match(out)
 	})
@@ -48,7 +49,7 @@ func TestFullDiskIsTold(t *testing.T) {
 	f.Typed("alert emails ops@example.com", "ops@example.com")
 	awaitMail := func(subject string) {
 		t.Helper()
-		f.until("there is a mail "+subject, func() bool {
+		require.Eventually(t, time.Minute, "there is a mail "+subject, func() bool {
 			return slices.ContainsFunc(mail.All("ops@example.com"), func(l mailbox.Letter) bool { return strings.Contains(l.Subject, subject) })
 		})
 	}
@@ -63,9 +64,9 @@ func TestFullDiskIsTold(t *testing.T) {
 	}
 
 	filler := filepath.Join(filepath.Dir(f.Dir), "filler")
-	f.Must(os.Rename(filler, filler+"1"))
+	require.OK(t, os.Rename(filler, filler+"1"))
 	fixture.Fill(t, f.Dir, 100<<20)
-	f.until("readings are refused", func() bool { return !f.report() })
+	require.Eventually(t, time.Minute, "readings are refused", func() bool { return !f.report() })
 	awaitMail("The server's disk is full")
 	awaitMail("The server refuses your messages")
 	f.Get(`503 .*the disk is full`, "/readyz")
@@ -83,7 +84,7 @@ func TestFullDiskIsTold(t *testing.T) {
 	if resolved := list[alert](f, "/orgs/"+f.Org+"/alerts?state=resolved"); len(resolved) > 0 {
 		t.Errorf("an all-clear while the disk is full: %+v", resolved)
 	}
-	f.Must(os.Remove(filler + "1"))
+	require.OK(t, os.Remove(filler+"1"))
 	free()
 	f.checkRecovery()
 	awaitMail("resolved: The server's disk is full")
@@ -133,7 +134,7 @@ func TestShorterRetentionFreesAFullDisk(t *testing.T) {
 	}
 	fixture.Fill(t, f.Dir, 0)
 	f.Typed("history set --raw-days 2 --minute-days 2", "")
-	f.until("the tables have shrunk", func() bool { return tables() < before/4 })
+	require.Eventually(t, time.Minute, "the tables have shrunk", func() bool { return tables() < before/4 })
 }
 
 func TestHeartbeat(t *testing.T) {
@@ -145,9 +146,7 @@ func TestHeartbeat(t *testing.T) {
 	config := "alerts: {heartbeat_ca: monitor.pem, heartbeat_url: '" + monitor.URL + "/api/push/KEY123?status=up'}"
 	for name, text := range map[string]string{"monitor.pem": fixture.CertificateOf(monitor), "keepmq.yaml": config} {
 		text = strings.Replace(text, "monitor.pem", filepath.Join(dir, "monitor.pem"), 1)
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	d := fixture.NewFleet(t, "--config", filepath.Join(dir, "keepmq.yaml"))
 	select {
@@ -168,7 +167,7 @@ func TestBackupLeavesRoomForMessages(t *testing.T) {
 	f := newFreezer(t)
 	f.API.Push(f.Org, "firmware", "1", []byte(fixture.Noise(40<<20)))
 	place := filepath.Join(filepath.Dir(f.Dir), "backups")
-	f.Must(os.Mkdir(place, 0o700))
+	require.OK(t, os.Mkdir(place, 0o700))
 	f.Typed("backup key", "Public key")
 	free := fixture.Fill(t, f.Dir, 200<<20)
 	f.Keepmq("no room for this backup", "backup", "create", "--to", place)

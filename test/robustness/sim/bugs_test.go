@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
@@ -101,7 +102,7 @@ func bugEdits() []edit {
 
 // The edits are checked without a build, so that a change of their lines shows at once.
 func TestEditsApply(t *testing.T) {
-	must(t, applyEdits(map[string]string{}, moduleRoot(t), bugEdits()))
+	require.OK(t, applyEdits(map[string]string{}, moduleRoot(t), bugEdits()))
 }
 
 func TestFindsBugs(t *testing.T) {

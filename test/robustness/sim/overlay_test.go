@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // An edit replaces the only occurrence of a text in a source file, for one build.
@@ -107,35 +109,35 @@ func build(t *testing.T, program string, edits ...edit) {
 	t.Helper()
 	dir := t.TempDir()
 	installed, err := exec.CommandContext(t.Context(), "go", "env", "GOROOT").Output()
-	must(t, err)
+	require.OK(t, err)
 	// Go allows no overlay in the module cache, where a downloaded toolchain lies.
 	goRoot := filepath.Join(dir, "go")
-	must(t, os.Symlink(strings.TrimSpace(string(installed)), goRoot))
+	require.OK(t, os.Symlink(strings.TrimSpace(string(installed)), goRoot))
 
 	sources := map[string]string{}
-	must(t, applyEdits(sources, filepath.Join(goRoot, "src"), goEdits))
-	must(t, applyEdits(sources, moduleRoot(t), edits))
+	require.OK(t, applyEdits(sources, filepath.Join(goRoot, "src"), goEdits))
+	require.OK(t, applyEdits(sources, moduleRoot(t), edits))
 	setThresholds(t, sources)
 	for _, name := range hashingFiles {
 		path := filepath.Join(goRoot, "src/internal/runtime/maps", name)
-		must(t, load(sources, path))
+		require.OK(t, load(sources, path))
 		sources[path] = strings.ReplaceAll(sources[path], "typ.Hasher(", "simHashKey(typ, ")
 	}
 	for _, pkg := range []string{"runtime", "syscall", "net"} {
 		text, err := os.ReadFile(filepath.Join("testdata", pkg+".go.txt"))
-		must(t, err)
+		require.OK(t, err)
 		sources[filepath.Join(goRoot, "src", pkg, "simulator.go")] = string(text)
 	}
 
 	replaced := map[string]string{}
 	for path, text := range sources {
 		replaced[path] = filepath.Join(dir, fmt.Sprint(len(replaced), ".go"))
-		must(t, os.WriteFile(replaced[path], []byte(text), 0o600))
+		require.OK(t, os.WriteFile(replaced[path], []byte(text), 0o600))
 	}
 	overlay, err := json.Marshal(map[string]any{"Replace": replaced})
-	must(t, err)
+	require.OK(t, err)
 	overlayFile := filepath.Join(dir, "overlay.json")
-	must(t, os.WriteFile(overlayFile, overlay, 0o600))
+	require.OK(t, os.WriteFile(overlayFile, overlay, 0o600))
 
 	args := []string{"test", "-c", "-trimpath", "-vet=off", "-ldflags=-w", "-tags=simulator", "-overlay", overlayFile, "-o", program}
 	args = append(args, compilerFlags...)
@@ -148,7 +150,7 @@ func build(t *testing.T, program string, edits ...edit) {
 
 func moduleRoot(t *testing.T) string {
 	root, err := filepath.Abs("../../..")
-	must(t, err)
+	require.OK(t, err)
 	return root
 }
 

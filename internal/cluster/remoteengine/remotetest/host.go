@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/nettest"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -33,9 +34,7 @@ type Host struct {
 func Open(t testing.TB) *partition.Local {
 	t.Helper()
 	e, err := partition.OpenLocal(context.Background(), embeddedtest.Options())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	t.Cleanup(func() { _ = e.Close() })
 	return e
 }
@@ -98,18 +97,8 @@ func (h *Host) Up() {
 // Recover waits until a client has found the host down, and then brings it up.
 func (h *Host) Recover(t testing.TB) {
 	t.Helper()
-	Soon(t, "a client dials", func() bool { return h.refused.Load() > 0 })
+	require.Eventually(t, 8*time.Second, "a client dials", func() bool { return h.refused.Load() > 0 })
 	h.Up()
-}
-
-// Soon waits for ok. It gives up before a service's periodic checks could hide a missing retry.
-func Soon(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for began := time.Now(); !ok(); time.Sleep(2 * time.Millisecond) {
-		if time.Since(began) > 8*time.Second {
-			t.Fatal("timed out waiting until " + what)
-		}
-	}
 }
 
 // Run runs a service until the test ends.
@@ -122,7 +111,7 @@ func Run(t testing.TB, run func(context.Context)) {
 // Await waits until the engine's numbers for who satisfy ok.
 func (h *Host) Await(t testing.TB, what string, who auth.Principal, ok func(engine.Stats) bool) {
 	t.Helper()
-	Soon(t, what, func() bool {
+	require.Eventually(t, 8*time.Second, what, func() bool {
 		s, err := partition.New(h.engine).Stats(t.Context(), who)
 		return err == nil && ok(s)
 	})

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/safehttp"
 	"github.com/keepmq/keepmq/internal/base/secret"
 )
@@ -23,9 +24,7 @@ func withDefaults(s Spec) Spec {
 func compiled(t testing.TB, s Spec) *Template {
 	t.Helper()
 	made, err := Compile(withDefaults(s))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	return made
 }
 

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/loginservice/logintest"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -44,17 +45,11 @@ func Open(t testing.TB, dir string, config registry.Config) *Fixture {
 	t.Helper()
 	db := dbtest.Open(t, dir)
 	ring, err := keyring.Open(t.Context(), dir, db)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	authority, err := ca.Open(t.Context(), db, ring)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	auditLog, err := audit.Open(t.Context(), db, ring)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	config.DB = db
 	config.Ring = ring
 	config.Issuer = authority
@@ -69,9 +64,7 @@ func Open(t testing.TB, dir string, config registry.Config) *Fixture {
 func (f *Fixture) OpenEngine(t testing.TB) *partition.Local {
 	t.Helper()
 	engine, err := partition.OpenLocal(context.Background(), f.EngineOptions())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	t.Cleanup(func() {
 		if err := engine.Close(); err != nil {
 			t.Error(err)

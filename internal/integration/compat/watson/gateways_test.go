@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/device/twin"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -27,14 +28,14 @@ func withGateways(t *testing.T) (*fixture, key) {
 func (f *fixture) stored(t *testing.T, typ, id string) records.Device {
 	t.Helper()
 	d, err := f.registry.Devices.Device(t.Context(), root, f.ours, typ, id)
-	must(t, err)
+	require.OK(t, err)
 	return d
 }
 
 func TestNewGatewaysArePrivileged(t *testing.T) {
 	f, who := withGateways(t)
 	_, _, err := f.registry.Devices.CreateDevice(t.Context(), root, records.Device{Org: f.ours, Type: "box", ID: "native"})
-	must(t, err)
+	require.OK(t, err)
 	f.ask(t, who, "PUT", "/device/types/box/devices/native", `{"metadata":{"a":1}}`).is(t, 200)
 	for id, want := range map[string]string{"b1": privilegedGateway, "b2": privilegedGateway, "native": standardGateway} {
 		var got deviceRoles
@@ -102,7 +103,7 @@ func TestLimitedKeyAttachesOnlyWithinItsGroups(t *testing.T) {
 	f.ask(t, who, "PUT", "/bulk/devices/north/add", `[{"typeId":"meter","deviceId":"m1"}]`).is(t, 200)
 	app, token, err := f.registry.Applications.CreateApplication(t.Context(), root,
 		records.Application{Org: f.ours, Role: rbac.Application, Limited: true, Groups: []string{"north"}})
-	must(t, err)
+	require.OK(t, err)
 	limited := key{app.Key, token.Reveal()}
 	f.ask(t, limited, "PUT", "/device/types/meter/devices/m1", `{"gatewayTypeId":"box","gatewayId":"b1","metadata":{"a":1}}`).is(t, 200)
 	f.ask(t, limited, "PUT", "/device/types/meter/devices/m1", `{"gatewayTypeId":"box","gatewayId":"b2"}`).is(t, 404)
@@ -244,7 +245,7 @@ func TestRulesComeInPagesForThePythonSDK(t *testing.T) {
 	f := start(t)
 	who := f.key(t, f.ours, rbac.All)
 	schema, err := f.twin.Create(t.Context(), root, f.ours, twin.Schema, twin.Item{Name: "s", File: "s.json", Content: `{"type":"object"}`})
-	must(t, err)
+	require.OK(t, err)
 	var logical struct{ ID string }
 	f.ask(t, who, "POST", "/draft/logicalinterfaces", map[string]string{"name": "l", "schemaId": schema.ID}).is(t, 201).into(t, &logical)
 	own := "/draft/logicalinterfaces/" + logical.ID + "/rules"

@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/mqtt"
 )
@@ -24,9 +25,7 @@ func TestHeadersThatAreNotText(t *testing.T) {
 	}
 
 	text, err := json.Marshal(in)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	var retried Input
 	if err := json.Unmarshal(text, &retried); err != nil || !reflect.DeepEqual(retried, in) {
 		t.Errorf("a retry gets %+v, %v", retried, err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/test/framework/faultproxy"
@@ -44,9 +45,7 @@ func (f fixture) wantPosition(want destination.Position) {
 }
 
 func delivers(t *testing.T, f fixture) {
-	if err := f.kind.Check(f.config); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, f.kind.Check(f.config))
 	f.wantPosition(destination.Position{})
 	slow, proxy := f.through()
 	proxy.Delay(time.Millisecond)
@@ -56,9 +55,7 @@ func delivers(t *testing.T, f fixture) {
 	f.write(d, 1001) // a condition has left everything out
 	f.write(d, 1002, message(1002))
 	last := destination.Position{Epoch: `it's "restored"`, Offset: 1<<64 - 1, Retried: 7}
-	if err := d.Write(limited(t), destination.Batch{Upto: last}); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, d.Write(limited(t), destination.Batch{Upto: last}))
 	f.holds(append(messages(1, 1000), message(1002))...)
 	f.wantPosition(last)
 

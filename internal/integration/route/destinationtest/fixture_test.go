@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/test/framework/faultproxy"
@@ -42,15 +43,8 @@ type arrival struct {
 
 func uniqueName() string { return "t" + strings.ToLower(rand.Text()[:12]) }
 
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
-
 func newConfig(address string) destination.Config {
-	return destination.Config{Route: uniqueName(), URL: must(url.Parse(address)), Dial: new(net.Dialer).DialContext, State: new(memoryState)}
+	return destination.Config{Route: uniqueName(), URL: require.Value(url.Parse(address)), Dial: new(net.Dialer).DialContext, State: new(memoryState)}
 }
 
 // A memoryState is a destination.StateStore.

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
@@ -39,7 +40,7 @@ func newInfluxDatabase(t *testing.T, s routedb.Influx) influxDatabase {
 	db.spoil = func(m *destination.Message) { m.Readings = []reading.Value{{Channel: "old", Time: 1}} }
 	db.arrived = func() (all []arrival) {
 		for _, row := range db.rows("SELECT n, topic, device FROM readings") {
-			nanos, n := must(row[0].(json.Number).Int64()), must(row[1].(json.Number).Int64())
+			nanos, n := require.Value(row[0].(json.Number).Int64()), require.Value(row[1].(json.Number).Int64())
 			all = append(all, arrival{N: int(n), Topic: row[2].(string), Device: row[3].(string), Millis: nanos / 1e6})
 		}
 		return all
@@ -48,7 +49,7 @@ func newInfluxDatabase(t *testing.T, s routedb.Influx) influxDatabase {
 }
 
 func (db influxDatabase) rows(statement string) [][]any {
-	return must(db.server.Query(limited(db.t), db.name, statement))
+	return require.Value(db.server.Query(limited(db.t), db.name, statement))
 }
 
 // wantRows compares the rows of a statement, without their first column if skipTime is set.
@@ -72,7 +73,7 @@ func (db influxDatabase) behind(handler http.Handler) influxDatabase {
 	front.TLS = routedb.ServerTLS()
 	front.StartTLS()
 	db.t.Cleanup(front.Close)
-	db.config.URL = must(url.Parse("influxdb2://" + front.Listener.Addr().String() + "/" + db.name + "?org=a%26b"))
+	db.config.URL = require.Value(url.Parse("influxdb2://" + front.Listener.Addr().String() + "/" + db.name + "?org=a%26b"))
 	db.config.Options.Username = ""
 	return db
 }
@@ -226,7 +227,7 @@ func influxAnswers(db influxDatabase) {
 			}
 			w.Header().Set("Location", "/elsewhere")
 			w.WriteHeader(c.status)
-			must(io.WriteString(w, c.body))
+			require.Value(io.WriteString(w, c.body))
 		}))
 		if c.rejects {
 			f.deliver(map[int]string{0: fmt.Sprint(c.status)}, message(1))

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/integration/route/kafka"
 	"github.com/keepmq/keepmq/test/framework/routedb"
@@ -24,7 +25,7 @@ import (
 // onBroker returns a topic on one broker without SASL. It has no client of its own.
 func onBroker(t *testing.T, options ...kfake.Opt) kafkaTopic {
 	options = append([]kfake.Opt{kfake.NumBrokers(1), kfake.SeedTopics(1, "t"), kfake.TLS(routedb.ServerTLS())}, options...)
-	k := kafkaTopic{name: "t", fake: must(kfake.NewCluster(options...))}
+	k := kafkaTopic{name: "t", fake: require.Value(kfake.NewCluster(options...))}
 	t.Cleanup(k.fake.Close)
 	k.fixture = fixture{t: t, kind: kafka.Kind, config: newConfig("kafka://" + k.fake.ListenAddrs()[0] + "/t")}
 	k.config.Options.CA = routedb.Keys().Certificate

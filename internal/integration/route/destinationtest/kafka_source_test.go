@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/mqtt"
@@ -29,9 +30,7 @@ func (k kafkaTopic) newSource() destination.Source {
 func (k kafkaTopic) openSource() destination.Source {
 	k.t.Helper()
 	s := k.newSource()
-	if err := s.Open(limited(k.t)); err != nil {
-		k.t.Fatal(err)
-	}
+	require.OK(k.t, s.Open(limited(k.t)))
 	return s
 }
 
@@ -41,9 +40,7 @@ func (k kafkaTopic) read(s destination.Source, want ...string) (all []destinatio
 	var got []string
 	for len(all) < len(want) {
 		records, err := s.Read(limited(k.t))
-		if err != nil {
-			k.t.Fatal(err)
-		}
+		require.OK(k.t, err)
 		for _, r := range records {
 			all = append(all, r)
 			got = append(got, string(r.Payload))
@@ -58,9 +55,7 @@ func (k kafkaTopic) read(s destination.Source, want ...string) (all []destinatio
 
 func (k kafkaTopic) commit(s destination.Source) {
 	k.t.Helper()
-	if err := s.Commit(limited(k.t)); err != nil {
-		k.t.Fatal(err)
-	}
+	require.OK(k.t, s.Commit(limited(k.t)))
 }
 
 func TestKafkaSourceCommitsOnlyWhatIsKept(t *testing.T) {
@@ -80,10 +75,8 @@ func TestKafkaSourceCommitsOnlyWhatIsKept(t *testing.T) {
 
 	aborting := k.newClient(kgo.TransactionalID(uniqueName()))
 	ctx := limited(t)
-	if err := errors.Join(aborting.BeginTransaction(), aborting.ProduceSync(ctx, kgo.StringRecord("aborted")).FirstErr(),
-		aborting.EndTransaction(ctx, kgo.TryAbort)); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, errors.Join(aborting.BeginTransaction(), aborting.ProduceSync(ctx, kgo.StringRecord("aborted")).FirstErr(),
+		aborting.EndTransaction(ctx, kgo.TryAbort)))
 	k.produce(kgo.StringRecord("c"))
 	k.read(k.openSource(), "c")
 }
@@ -117,7 +110,7 @@ func TestKafkaSourceReadsNewPartitionFromItsStart(t *testing.T) {
 	k.openSource()
 	request := kmsg.NewPtrCreatePartitionsRequest()
 	request.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: k.name, Count: kafkaPartitions + 1}}
-	must(request.RequestWith(limited(t), k.client))
+	require.Value(request.RequestWith(limited(t), k.client))
 	k.client = k.newClient() // which knows of the partition
 	k.produce(&kgo.Record{Partition: kafkaPartitions, Value: []byte("new")})
 	k.read(k.openSource(), "new")
@@ -128,9 +121,7 @@ func TestKafkaSourceReportsDeletedRecords(t *testing.T) {
 	k := newFakeTopic(t)
 	k.openSource()
 	k.produce(kgo.StringRecord("a"), kgo.StringRecord("b"), kgo.StringRecord("c"))
-	if err := k.fake.DeleteRecords(k.name, 0, 2); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, k.fake.DeleteRecords(k.name, 0, 2))
 	err := k.newSource().Open(limited(t))
 	k.wantError(err, "deleted up to 2 records")
 	if !errors.Is(err, destination.Lost(2)) {
@@ -169,10 +160,10 @@ func TestKafkaSourceReadsRecreatedTopicFromItsStart(t *testing.T) {
 	k.commit(s)
 	deletion := kmsg.NewPtrDeleteTopicsRequest()
 	deletion.Topics = []kmsg.DeleteTopicsRequestTopic{{Topic: &k.name}}
-	must(deletion.RequestWith(limited(t), k.client))
+	require.Value(deletion.RequestWith(limited(t), k.client))
 	creation := kmsg.NewPtrCreateTopicsRequest()
 	creation.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: k.name, NumPartitions: kafkaPartitions, ReplicationFactor: -1}}
-	must(creation.RequestWith(limited(t), k.client))
+	require.Value(creation.RequestWith(limited(t), k.client))
 	k.client = k.newClient()
 	k.produce(kgo.StringRecord("a"), kgo.StringRecord("b"))
 	k.commit(s) // too late, and so for the wrong topic

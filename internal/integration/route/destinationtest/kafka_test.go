@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/base/testtool"
@@ -52,7 +53,7 @@ func newTopic(t *testing.T) kafkaTopic {
 	if address == "" {
 		return newFakeTopic(t)
 	}
-	return topicAt(t, must(url.Parse(address)), string(must(os.ReadFile(os.Getenv("KEEPMQ_TEST_KAFKA_CA")))))
+	return topicAt(t, require.Value(url.Parse(address)), string(require.Value(os.ReadFile(os.Getenv("KEEPMQ_TEST_KAFKA_CA")))))
 }
 
 // newKcatTopic is newTopic without SASL on kfake, which does not offer the old handshake that librdkafka looks for.
@@ -60,7 +61,7 @@ func newKcatTopic(t *testing.T) kafkaTopic {
 	if os.Getenv("KEEPMQ_TEST_KAFKA") != "" {
 		return newTopic(t)
 	}
-	cluster := must(kfake.NewCluster(kfake.NumBrokers(3), kfake.TLS(routedb.ServerTLS())))
+	cluster := require.Value(kfake.NewCluster(kfake.NumBrokers(3), kfake.TLS(routedb.ServerTLS())))
 	t.Cleanup(cluster.Close)
 	return topicAt(t, &url.URL{Host: cluster.ListenAddrs()[0]}, routedb.Keys().Certificate)
 }
@@ -68,7 +69,7 @@ func newKcatTopic(t *testing.T) kafkaTopic {
 // newFakeTopic is for tests that configure the cluster, or make it fail.
 func newFakeTopic(t *testing.T, options ...kfake.Opt) kafkaTopic {
 	options = append(options, kfake.NumBrokers(3), kfake.TLS(routedb.ServerTLS()), kfake.EnableSASL(), kfake.Superuser("PLAIN", "admin", kafkaPassword))
-	cluster := must(kfake.NewCluster(options...))
+	cluster := require.Value(kfake.NewCluster(options...))
 	t.Cleanup(cluster.Close)
 	k := topicAt(t, &url.URL{Host: cluster.ListenAddrs()[0], User: url.UserPassword("admin", kafkaPassword)}, routedb.Keys().Certificate)
 	k.fake = cluster
@@ -82,7 +83,7 @@ func topicAt(t *testing.T, broker *url.URL, ca string) kafkaTopic {
 	k.config.Options = destination.Options{Username: broker.User.Username(), CA: ca}
 	k.config.Secret = secret.New(password)
 	k.options = []kgo.Opt{
-		kgo.SeedBrokers(broker.Host), kgo.DialTLSConfig(must(k.config.TLS())), kgo.DefaultProduceTopic(k.name),
+		kgo.SeedBrokers(broker.Host), kgo.DialTLSConfig(require.Value(k.config.TLS())), kgo.DefaultProduceTopic(k.name),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 	}
 	if broker.User != nil {
@@ -95,16 +96,12 @@ func topicAt(t *testing.T, broker *url.URL, ca string) kafkaTopic {
 		Topic: k.name, NumPartitions: kafkaPartitions, ReplicationFactor: -1,
 		Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "max.message.bytes", Value: new(fmt.Sprint(kafkaLimit))}},
 	}}
-	if err := kerr.ErrorForCode(must(request.RequestWith(limited(t), k.client)).Topics[0].ErrorCode); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, kerr.ErrorForCode(require.Value(request.RequestWith(limited(t), k.client)).Topics[0].ErrorCode))
 	k.spoil = func(m *destination.Message) { m.Payload = make([]byte, kafkaLimit) }
 	k.arrived = func() (all []arrival) {
 		for _, r := range k.records() {
 			a := arrival{Topic: header(r, "mqtt-topic"), Device: strings.TrimPrefix(string(r.Key), "pump:"), Millis: r.Timestamp.UnixMilli()}
-			if err := json.Unmarshal(r.Value, &a); err != nil {
-				t.Fatal(err)
-			}
+			require.OK(t, json.Unmarshal(r.Value, &a))
 			all = append(all, a)
 		}
 		return all
@@ -113,16 +110,14 @@ func topicAt(t *testing.T, broker *url.URL, ca string) kafkaTopic {
 }
 
 func (k kafkaTopic) newClient(options ...kgo.Opt) *kgo.Client {
-	client := must(kgo.NewClient(append(options, k.options...)...))
+	client := require.Value(kgo.NewClient(append(options, k.options...)...))
 	k.t.Cleanup(client.Close)
 	return client
 }
 
 func (k kafkaTopic) produce(records ...*kgo.Record) {
 	k.t.Helper()
-	if err := k.client.ProduceSync(limited(k.t), records...).FirstErr(); err != nil {
-		k.t.Fatal(err)
-	}
+	require.OK(k.t, k.client.ProduceSync(limited(k.t), records...).FirstErr())
 }
 
 // records returns what is committed. It reads up to a marker that it adds to each partition, so it fails if a transaction was left open.
@@ -136,9 +131,7 @@ func (k kafkaTopic) records() (all []*kgo.Record) {
 	ctx := limited(k.t)
 	for ended := 0; ended < kafkaPartitions; {
 		fetches := reader.PollFetches(ctx)
-		if err := fetches.Err(); err != nil {
-			k.t.Fatal(err)
-		}
+		require.OK(k.t, fetches.Err())
 		for _, r := range fetches.Records() {
 			if string(r.Value) == marker {
 				ended++
@@ -291,7 +284,7 @@ func TestKafkaLimit(t *testing.T) {
 		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: k.name,
 		Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: "max.message.bytes", Value: new("5000000")}},
 	}}
-	must(request.RequestWith(limited(t), k.client))
+	require.Value(request.RequestWith(limited(t), k.client))
 	large := withPayload(2, strings.Repeat("x", 2<<20))
 	k.wantError(d.Write(limited(t), destination.Batch{Messages: []destination.Message{large}}), "has changed")
 	k.deliver(nil, large)
@@ -319,9 +312,7 @@ func (k kafkaTopic) validate() *atomic.Int64 {
 		return response, nil, true
 	})
 	for partition := range int32(kafkaPartitions) {
-		if err := k.fake.MoveTopicPartition(k.name, partition, partition); err != nil {
-			k.t.Fatal(err)
-		}
+		require.OK(k.t, k.fake.MoveTopicPartition(k.name, partition, partition))
 	}
 	return refused
 }
@@ -367,9 +358,7 @@ func TestKafkaAdvertisedBrokers(t *testing.T) {
 	t.Parallel()
 	k := newFakeTopic(t)
 	for partition := range int32(kafkaPartitions) {
-		if err := k.fake.MoveTopicPartition(k.name, partition, 1); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, k.fake.MoveTopicPartition(k.name, partition, 1))
 	}
 	refused := k.fake.ListenAddrs()[1]
 	k.config.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/integration/route/postgres"
 )
@@ -19,7 +20,7 @@ func TestPostgresFindsWritableHost(t *testing.T) {
 	t.Parallel()
 	db := newDatabase(t)
 	host, name := db.config.URL.Host, db.config.URL.Path[1:]
-	db.config.URL = must(postgres.ParseURL("postgres://[::1]:1,localhost:2,localhost/" + name + "?channel_binding=require"))
+	db.config.URL = require.Value(postgres.ParseURL("postgres://[::1]:1,localhost:2,localhost/" + name + "?channel_binding=require"))
 	// One server plays both parts.
 	readOnly := map[string]string{"localhost:2": "on", "localhost:5432": "off"}
 	db.config.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -41,13 +42,13 @@ func TestPostgresSocketAndChannelBinding(t *testing.T) {
 	db := newDatabase(t)
 	s, _ := postgresServer(t)
 	overTCP, name := db.fixture, db.config.URL.Path[1:]
-	db.config.URL = must(postgres.ParseURL(fmt.Sprintf("postgres:///%s?host=%s&port=%d", name, s.Dir, s.Port)))
+	db.config.URL = require.Value(postgres.ParseURL(fmt.Sprintf("postgres:///%s?host=%s&port=%d", name, s.Dir, s.Port)))
 	db.failsToOpen("routes.sockets")
 	db.config.Sockets = []string{fmt.Sprintf("%s/.s.PGSQL.%d", s.Dir, s.Port)}
 	db.failsToOpen("must ask for a password")
 
 	file := db.column("SHOW hba_file")[0]
-	rules := fmt.Sprintf("local %[1]s all scram-sha-256\nhost %[1]s all all password\n%s", name, must(os.ReadFile(file)))
+	rules := fmt.Sprintf("local %[1]s all scram-sha-256\nhost %[1]s all all password\n%s", name, require.Value(os.ReadFile(file)))
 	writeFile(t, filepath.Dir(file), filepath.Base(file), rules)
 	const loadTime = "SELECT pg_conf_load_time()::text"
 	before := db.column(loadTime)[0]
@@ -56,8 +57,8 @@ func TestPostgresSocketAndChannelBinding(t *testing.T) {
 		db.exec("SELECT pg_sleep(0.005)")
 	}
 	db.deliver(nil, message(1))
-	encoded := must(postgres.ParseURL(fmt.Sprintf("postgres://%s:%d/%s", url.PathEscape(s.Dir), s.Port, name)))
-	db.config.URL = must(postgres.ParseURL(encoded.String()))
+	encoded := require.Value(postgres.ParseURL(fmt.Sprintf("postgres://%s:%d/%s", url.PathEscape(s.Dir), s.Port, name)))
+	db.config.URL = require.Value(postgres.ParseURL(encoded.String()))
 	db.deliver(nil, message(2))
 	db.holds(messages(1, 2)...)
 	wrongSecret(t, db.fixture)

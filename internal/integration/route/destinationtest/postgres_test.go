@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
@@ -41,7 +42,7 @@ func postgresServer(t *testing.T) (pgtest.TLSServer, string) {
 	defer sharedPostgres.Unlock()
 	if sharedPostgres.ca == "" {
 		sharedPostgres.server = pgtest.StartTLS(t, server.FreePort(t))
-		sharedPostgres.ca = string(must(os.ReadFile(sharedPostgres.server.CAFile)))
+		sharedPostgres.ca = string(require.Value(os.ReadFile(sharedPostgres.server.CAFile)))
 	}
 	return sharedPostgres.server, sharedPostgres.ca
 }
@@ -49,14 +50,14 @@ func postgresServer(t *testing.T) (pgtest.TLSServer, string) {
 func newDatabase(t *testing.T) database {
 	s, ca := postgresServer(t)
 	connect := func(name string) *pgx.Conn {
-		conn := must(pgx.Connect(t.Context(), fmt.Sprintf("host=%s port=%d user=%s dbname=%s", s.Dir, s.Port, pgtest.Super, name)))
+		conn := require.Value(pgx.Connect(t.Context(), fmt.Sprintf("host=%s port=%d user=%s dbname=%s", s.Dir, s.Port, pgtest.Super, name)))
 		t.Cleanup(func() { _ = conn.Close(context.Background()) }) // the test is over
 		return conn
 	}
 	name := uniqueName()
 	first := connect("postgres")
-	must(first.Exec(t.Context(), "CREATE DATABASE "+name+" OWNER "+pgtest.Role+" STRATEGY file_copy"))
-	t.Cleanup(func() { must(first.Exec(context.Background(), "DROP DATABASE "+name+" WITH (FORCE)")) })
+	require.Value(first.Exec(t.Context(), "CREATE DATABASE "+name+" OWNER "+pgtest.Role+" STRATEGY file_copy"))
+	t.Cleanup(func() { require.Value(first.Exec(context.Background(), "DROP DATABASE "+name+" WITH (FORCE)")) })
 
 	db := database{admin: connect(name)}
 	db.fixture = fixture{t: t, kind: postgres.Kind, config: newConfig(fmt.Sprintf("postgres://localhost:%d/%s", s.Port, name))}
@@ -73,9 +74,9 @@ func (db database) arrivals(n, table string) func() []arrival {
 		if db.column("SELECT (to_regclass('" + table + "') IS NULL)::text")[0] == "true" {
 			return nil
 		}
-		rows := must(db.admin.Query(db.t.Context(), "SELECT ("+n+")::int, topic, device, (extract(epoch FROM time) * 1000)::bigint FROM "+table+
+		rows := require.Value(db.admin.Query(db.t.Context(), "SELECT ("+n+")::int, topic, device, (extract(epoch FROM time) * 1000)::bigint FROM "+table+
 			" ORDER BY xmin::text::bigint, ctid"))
-		return must(pgx.CollectRows(rows, pgx.RowToStructByPos[arrival]))
+		return require.Value(pgx.CollectRows(rows, pgx.RowToStructByPos[arrival]))
 	}
 }
 
@@ -93,7 +94,7 @@ func (db database) own(script string) {
 }
 
 func (db database) column(query string) []string {
-	return must(pgx.CollectRows(must(db.admin.Query(db.t.Context(), query)), pgx.RowTo[string]))
+	return require.Value(pgx.CollectRows(require.Value(db.admin.Query(db.t.Context(), query)), pgx.RowTo[string]))
 }
 
 func (db database) wantColumn(query string, want ...string) {

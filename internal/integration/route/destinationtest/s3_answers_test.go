@@ -12,6 +12,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/format"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 	"github.com/keepmq/keepmq/internal/integration/route/s3"
@@ -26,7 +27,7 @@ func s3Refuse(w http.ResponseWriter, status int, code, words string) {
 // likeAmazon is a bucket in eu-central-1 whose key may only write.
 func likeAmazon(t *testing.T, put func(w http.ResponseWriter, file []byte)) fixture {
 	endpoint := serveHTTPS(t, func(w http.ResponseWriter, r *http.Request) {
-		file := must(io.ReadAll(r.Body))
+		file := require.Value(io.ReadAll(r.Body))
 		switch {
 		case !r.URL.Query().Has("location") && !strings.Contains(r.Header.Get("Authorization"), "/eu-central-1/"):
 			w.Header().Set("X-Amz-Bucket-Region", "eu-central-1")
@@ -85,7 +86,7 @@ func TestS3EncodingsForSpark(t *testing.T) {
 		f.config.Options.Layout = layout
 		f.deliver(nil, append(messages(1, 20), withPayload(21, "\xff"))...)
 		data := <-files
-		file := must(parquet.OpenFile(bytes.NewReader(data), int64(len(data))))
+		file := require.Value(parquet.OpenFile(bytes.NewReader(data), int64(len(data))))
 		for _, column := range file.Metadata().RowGroups[0].Columns {
 			for _, pages := range column.MetaData.EncodingStats {
 				if pages.PageType == format.DataPageV2 || pages.Encoding != format.Plain && pages.Encoding != format.RLEDictionary {

@@ -17,6 +17,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/parquet-go/parquet-go"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/base/testtool"
@@ -36,7 +37,7 @@ func startMinIO(t *testing.T) *minio.Client {
 	writeFile(t, home, "private.key", routedb.Keys().Key)
 	command := exec.Command(program, "server", "--quiet", "--address", address, "--certs-dir", home, t.TempDir())
 	command.Env = []string{"HOME=" + home, "MINIO_ROOT_USER=" + s3User, "MINIO_ROOT_PASSWORD=" + s3Password, "MINIO_BROWSER=off", "MINIO_UPDATE=off"}
-	client := must(minio.New(address, &minio.Options{
+	client := require.Value(minio.New(address, &minio.Options{
 		Secure: true, Creds: credentials.NewStaticV4(s3User, s3Password, ""), Transport: &http.Transport{TLSClientConfig: routedb.ClientTLS()}, MaxRetries: 1,
 	}))
 	routedb.Serve(t, command, func(ctx context.Context) error {
@@ -61,9 +62,7 @@ func newFolder(t *testing.T, client *minio.Client) s3Folder {
 	f.arrived = func() (all []arrival) {
 		for _, row := range f.rows("time", "topic", "device", "payload") {
 			a := arrival{Millis: row[0].Int64(), Topic: row[1].String(), Device: row[2].String()}
-			if err := json.Unmarshal(row[3].ByteArray(), &a); err != nil {
-				t.Fatal(err)
-			}
+			require.OK(t, json.Unmarshal(row[3].ByteArray(), &a))
 			all = append(all, a)
 		}
 		return all
@@ -84,7 +83,7 @@ func (f s3Folder) objects() (names []string) {
 // rows returns some columns of all objects.
 func (f s3Folder) rows(columns ...string) (all [][]parquet.Value) {
 	for _, name := range f.objects() {
-		data := must(io.ReadAll(must(f.client.GetObject(limited(f.t), "bucket", name, minio.GetObjectOptions{}))))
+		data := require.Value(io.ReadAll(require.Value(f.client.GetObject(limited(f.t), "bucket", name, minio.GetObjectOptions{}))))
 		reader := parquet.NewReader(bytes.NewReader(data))
 		rows := make([]parquet.Row, 1)
 		for range reader.NumRows() {

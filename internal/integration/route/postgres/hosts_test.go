@@ -3,6 +3,8 @@ package postgres
 import (
 	"slices"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // A route stores its URL without the user. That must name the same hosts as the one that was checked.
@@ -21,9 +23,7 @@ func FuzzHosts(f *testing.F) {
 		}
 		u.User = nil
 		stored, err := ParseURL(u.String())
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		if hosts, err := Hosts(stored); err != nil || !slices.Equal(hosts, checked) {
 			t.Errorf("%v became %v: %v", checked, hosts, err)
 		}

@@ -4,6 +4,8 @@ import (
 	"encoding/base64"
 	"slices"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 func FuzzPublishedKeys(f *testing.F) {
@@ -15,9 +17,7 @@ func FuzzPublishedKeys(f *testing.F) {
 			return
 		}
 		stored, err := keys.Document()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		again, err := ParseKeys(stored)
 		if err != nil || !slices.Equal(again.Fingerprints(), keys.Fingerprints()) {
 			t.Fatalf("the stored set reads differently: %v", err)

@@ -16,6 +16,7 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/operations/backup/place"
 )
 
@@ -86,7 +87,7 @@ type fixture struct {
 
 func newFixture(t *testing.T) fixture {
 	operator, err := age.GenerateX25519Identity()
-	must(t, err)
+	require.OK(t, err)
 	m := &memory{files: map[string][]byte{}, fail: func(string, string) error { return nil }}
 	return fixture{Archive{Place: m, Faults: new(Faults)}, m, t, operator}
 }
@@ -100,11 +101,11 @@ func (f fixture) write(at time.Time, names ...string) map[string]string {
 		streams[name] = func(add func(key, value []byte) error) error { return add([]byte(name), nil) }
 	}
 	w := Writer{Archive: f.Archive, Ring: clearRing{}, Recipient: f.operator.Recipient().String(), Time: at, Pace: func() {}, Copied: []string{"state"}}
-	must(f.t, w.WritePart(ctx, someOrg, nil, streams))
+	require.OK(f.t, w.WritePart(ctx, someOrg, nil, streams))
 	_, err := w.Commit(ctx)
-	must(f.t, err)
+	require.OK(f.t, err)
 	r, err := f.open(at)
-	must(f.t, err)
+	require.OK(f.t, err)
 	chunks := map[string]string{}
 	for name, all := range r.Streams {
 		chunks[name] = path.Join("data", someOrg, all[0].Name)
@@ -157,7 +158,7 @@ func (f fixture) prune(r Retention, now time.Time) (locked int, err error) {
 func (f fixture) has(want ...time.Time) {
 	f.t.Helper()
 	times, err := f.Times(f.t.Context())
-	must(f.t, err)
+	require.OK(f.t, err)
 	if !slices.Equal(times, want) {
 		f.t.Fatalf("backups %v, want %v", times, want)
 	}
@@ -177,7 +178,7 @@ func TestScrubIsBoundedAndRepairsAll(t *testing.T) {
 	scrub, found := Scrub{Repair: true}, 0
 	for run := range 4 {
 		f.reads, scrub.Found = 0, nil
-		must(t, scrub.Run(t.Context(), f.Archive))
+		require.OK(t, scrub.Run(t.Context(), f.Archive))
 		found += len(scrub.Found)
 		indexes := run + 1 // each may be read from its copy, and both are checked
 		if f.reads > scrubMin+1+3*indexes || (scrub.After == "") != (run == 3) {
@@ -188,30 +189,30 @@ func TestScrubIsBoundedAndRepairsAll(t *testing.T) {
 	if found != 21 {
 		t.Errorf("found %d faults", found)
 	}
-	must(t, f.read(day(1)))
-	must(t, verify(t, f.Archive, nil))
+	require.OK(t, f.read(day(1)))
+	require.OK(t, verify(t, f.Archive, nil))
 }
 
 func TestReaderMarksWhatItFinds(t *testing.T) {
 	f := newFixture(t)
 	f.write(day(1), "old")
 	chunk := f.write(day(2), "file")["file"]
-	must(t, f.put(t.Context(), chunk, []byte("garbled before its checksum was made")))
+	require.OK(t, f.put(t.Context(), chunk, []byte("garbled before its checksum was made")))
 	if err := f.read(day(2)); !IsLost(err) {
 		t.Fatal(err)
 	}
 	if other := f.Alternative(t.Context(), day(2)); !other.Equal(day(1)) {
 		t.Errorf("it suggests %v", other)
 	}
-	must(t, f.MarkFaults(t.Context()))
+	require.OK(t, f.MarkFaults(t.Context()))
 	f.write(day(3), "file")
-	must(t, f.read(day(2)))
+	require.OK(t, f.read(day(2)))
 }
 
 func TestShreddedKeyIsNoFault(t *testing.T) {
 	f := newFixture(t)
 	f.write(day(1), "file")
-	must(t, f.Shred(t.Context(), someOrg))
+	require.OK(t, f.Shred(t.Context(), someOrg))
 	if err := f.read(day(1)); !errors.Is(err, ErrDeleted) || len(f.Faults.Names()) > 0 {
 		t.Errorf("got %v, and the faults %v", err, f.Faults.Names())
 	}
@@ -221,26 +222,26 @@ func TestBackupsWithoutCopiesGetThem(t *testing.T) {
 	f := newFixture(t)
 	f.write(day(1), "state")
 	x, err := f.Index(t.Context(), day(1)) // make it one of an earlier release
-	must(t, err)
+	require.OK(t, err)
 	for name, part := range x.Parts {
 		part.Copied = nil
 		x.Parts[name] = part
 	}
-	must(t, f.putBoth(t.Context(), indexName(day(1)), x))
+	require.OK(t, f.putBoth(t.Context(), indexName(day(1)), x))
 	for name := range f.files {
 		if strings.HasPrefix(name, "copies/") {
 			delete(f.files, name)
 		}
 	}
-	must(t, f.read(day(1)))
-	must(t, verify(t, f.Archive, nil))
+	require.OK(t, f.read(day(1)))
+	require.OK(t, verify(t, f.Archive, nil))
 	f.write(day(2), "state")
 	for name := range f.files {
 		if !strings.HasPrefix(name, "copies/") {
 			f.flip(name)
 		}
 	}
-	must(t, f.read(day(1)))
+	require.OK(t, f.read(day(1)))
 }
 
 func TestPruneBesideDamage(t *testing.T) {
@@ -264,7 +265,7 @@ func TestPruneBesideDamage(t *testing.T) {
 	f.fail = func(string, string) error { return nil }
 	f.flip(indexName(day(1)), copyOf(indexName(day(1))))
 	_, err := f.prune(keepBoth, day(9))
-	must(t, err)
+	require.OK(t, err)
 	if f.files[own] != nil {
 		t.Error("a damaged index stopped the pruning")
 	}
@@ -275,7 +276,7 @@ func TestPruneBesideDamage(t *testing.T) {
 		t.Error("the damage went unnoticed")
 	}
 	_, err = f.prune(keepBoth, day(20))
-	must(t, err)
+	require.OK(t, err)
 	f.has(day(9), day(12), day(20)) // the damaged one has not pushed out the intact one
 }
 
@@ -292,13 +293,13 @@ func TestLockedBackupStaysWhole(t *testing.T) {
 	if locked, err := f.prune(Retention{}, day(9)); locked != 1 || err != nil {
 		t.Fatal(locked, err)
 	}
-	must(t, f.read(day(1)))
+	require.OK(t, f.read(day(1)))
 	f.fail = func(string, string) error { return nil }
 	_, err := f.prune(Retention{Forever: true}, day(9))
-	must(t, err)
+	require.OK(t, err)
 	f.has(day(1), day(9))
 	_, err = f.prune(Retention{}, day(9))
-	must(t, err)
+	require.OK(t, err)
 	f.has(day(9))
 }
 
@@ -317,6 +318,6 @@ func TestBackupFromTheFuture(t *testing.T) {
 	f.write(day(9), "a")
 	latest(day(9))
 	_, err := f.prune(Retention{Days: 1}, day(9))
-	must(t, err)
+	require.OK(t, err)
 	f.has(day(8), day(9), future)
 }

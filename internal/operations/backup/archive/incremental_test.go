@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"filippo.io/age"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // A numbered stream has a record for each of its revisions, and counts those that are read.
@@ -84,15 +86,15 @@ func TestIncrementalStream(t *testing.T) {
 		source.read = 0
 		at := day(20 - i) // the clock goes back
 		w := writer(at)
-		must(t, w.WritePart(ctx, someOrg, nil, nil, in))
+		require.OK(t, w.WritePart(ctx, someOrg, nil, nil, in))
 		_, err := w.Commit(ctx)
-		must(t, err)
+		require.OK(t, err)
 		if c.readsAll && source.read != len(source.revisions) || !c.readsAll && source.read > records/2 {
 			t.Errorf("%s: %d records were read", c.name, source.read)
 		}
-		must(t, f.read(at))
+		require.OK(t, f.read(at))
 		r, err := f.open(at)
-		must(t, err)
+		require.OK(t, err)
 		chunks = r.Streams[in.Stream]
 		var got, want [][]byte
 		for _, chunk := range chunks {
@@ -101,7 +103,7 @@ func TestIncrementalStream(t *testing.T) {
 				t.Errorf("%s: a chunk or its copy is missing", c.name)
 			}
 		}
-		must(t, writer(at).split(ctx, source.after(nil), func(hash []byte) error {
+		require.OK(t, writer(at).split(ctx, source.after(nil), func(hash []byte) error {
 			want = append(want, hash)
 			return nil
 		}))

@@ -15,16 +15,10 @@ import (
 
 	"golang.org/x/crypto/ssh/knownhosts"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // An sshServer is OpenSSH on loopback. It has the host keys "host" and "rsa", and for the
 // first a certificate from "ca". Its SFTP sessions start in dir/home.
@@ -37,25 +31,25 @@ func startSSH(t *testing.T) sshServer {
 	sshd := testtool.Path(t, "sshd")
 	s := sshServer{t: t, dir: t.TempDir()}
 	for name, kind := range map[string]string{"host": "ed25519", "user": "ed25519", "ca": "ed25519", "other": "ed25519", "rsa": "rsa"} {
-		must(t, exec.Command("ssh-keygen", "-q", "-t", kind, "-N", "", "-f", s.path(name)).Run())
+		require.OK(t, exec.Command("ssh-keygen", "-q", "-t", kind, "-N", "", "-f", s.path(name)).Run())
 	}
-	must(t, exec.Command("ssh-keygen", "-q", "-s", s.path("ca"), "-h", "-I", "test", "-n", "127.0.0.1", s.path("host.pub")).Run())
-	must(t, os.MkdirAll(s.path("home/sub dir"), 0o700))
+	require.OK(t, exec.Command("ssh-keygen", "-q", "-s", s.path("ca"), "-h", "-I", "test", "-n", "127.0.0.1", s.path("host.pub")).Run())
+	require.OK(t, os.MkdirAll(s.path("home/sub dir"), 0o700))
 	_ = os.MkdirAll("/run/sshd", 0o755) // sshd needs it only as root
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	require.OK(t, err)
 	address := l.Addr().String()
 	_, s.port, _ = net.SplitHostPort(address)
-	must(t, l.Close())
+	require.OK(t, l.Close())
 	config := fmt.Sprintf("ListenAddress %s\nHostKey %[2]s/host\nHostKey %[2]s/rsa\nHostCertificate %[2]s/host-cert.pub\nAuthorizedKeysFile %[2]s/user.pub\n"+
 		"KexAlgorithms curve25519-sha256\nStrictModes no\nPidFile none\nSubsystem sftp internal-sftp\nForceCommand internal-sftp -d %[2]s/home\n", address, s.dir)
-	must(t, os.WriteFile(s.path("config"), []byte(config), 0o600))
+	require.OK(t, os.WriteFile(s.path("config"), []byte(config), 0o600))
 	c := exec.CommandContext(t.Context(), sshd, "-D", "-e", "-f", s.path("config"))
-	must(t, c.Start())
+	require.OK(t, c.Start())
 	t.Cleanup(func() { _ = c.Wait() })
 	for range 500 {
 		if conn, err := net.Dial("tcp", address); err == nil {
-			must(t, conn.Close())
+			require.OK(t, conn.Close())
 			return s
 		}
 		time.Sleep(20 * time.Millisecond)
@@ -68,21 +62,21 @@ func (s sshServer) path(name string) string { return filepath.Join(s.dir, name) 
 
 func (s sshServer) read(name string) string {
 	text, err := os.ReadFile(s.path(name))
-	must(s.t, err)
+	require.OK(s.t, err)
 	return strings.TrimSpace(string(text))
 }
 
 func (s sshServer) open(known, path string) (Place, error) {
 	a := Access{Address: "sftp://" + s.user() + "@127.0.0.1:" + s.port + path, SSHKey: s.read("user")}
 	u, err := url.Parse(a.Address)
-	must(s.t, err)
+	require.OK(s.t, err)
 	a.UseKnownHosts([]byte(known), u)
 	return Open(s.t.Context(), a)
 }
 
 func (s sshServer) user() string {
 	me, err := user.Current()
-	must(s.t, err)
+	require.OK(s.t, err)
 	return me.Username
 }
 
@@ -121,12 +115,12 @@ func TestKnownHostsAsOpenSSH(t *testing.T) {
 		text := fill.Replace(known) + "\n"
 		p, err := s.open(text, "")
 		if err == nil {
-			must(t, p.Close())
+			require.OK(t, p.Close())
 		}
 		if (err == nil) != (refusal == "") || !strings.Contains(fmt.Sprint(err), refusal) {
 			t.Errorf("%q: %v, want %q", known, err, refusal)
 		}
-		must(t, os.WriteFile(s.path("known"), []byte(text), 0o600))
+		require.OK(t, os.WriteFile(s.path("known"), []byte(text), 0o600))
 		algorithms := "HostKeyAlgorithms=-*cert*" // as KeepMQ, which asks for a certificate only if it knows an authority
 		if strings.Contains(known, "@cert-authority") {
 			algorithms = "HostKeyAlgorithms=+ssh-ed25519"
@@ -148,15 +142,15 @@ func TestSFTPPaths(t *testing.T) {
 	folders := map[string]string{"": "home", "/~": "home", "/~/": "home", "/~/sub%20dir": "home/sub dir", "/~//sub dir/": "home/sub dir", s.dir: "."}
 	for path, dir := range folders {
 		p, err := s.open(known, path)
-		must(t, err)
+		require.OK(t, err)
 		for _, content := range []string{"text", ""} {
-			must(t, p.Put(t.Context(), "a/b", []byte(content)))
+			require.OK(t, p.Put(t.Context(), "a/b", []byte(content)))
 			if got := s.read(dir + "/a/b"); got != content {
 				t.Errorf("%s: %q is stored as %q", path, content, got)
 			}
 		}
-		must(t, p.Delete(t.Context(), "a/b"))
-		must(t, p.Close())
+		require.OK(t, p.Delete(t.Context(), "a/b"))
+		require.OK(t, p.Close())
 	}
 	if _, err := s.open(known, "/sub dir"); !strings.Contains(fmt.Sprint(err), "/~/") {
 		t.Errorf("no advice: %v", err)

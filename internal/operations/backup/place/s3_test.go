@@ -16,6 +16,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // A mock is an S3 service with a token service, and a metadata service, all on loopback.
@@ -74,7 +76,7 @@ func (m *mock) seen(prefix string) []string {
 
 func (m *mock) file(text string) string {
 	name := filepath.Join(m.t.TempDir(), "file")
-	must(m.t, os.WriteFile(name, []byte(text), 0o600))
+	require.OK(m.t, os.WriteFile(name, []byte(text), 0o600))
 	return name
 }
 
@@ -154,7 +156,7 @@ func TestDeleteAtEachService(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := newMock(t, c.answer)
 			p, err := m.open(Access{AccessKey: "key", SecretKey: "secret"})
-			must(t, err)
+			require.OK(t, err)
 			err = p.Delete(t.Context(), "k")
 			if (err == nil) != (c.failure == "") || !strings.Contains(fmt.Sprint(err), c.failure) {
 				t.Errorf("%v, want %q", err, c.failure)
@@ -230,7 +232,7 @@ func TestRoles(t *testing.T) {
 			p, err := m.open(c.access)
 			for i := 0; i < 2 && err == nil; i++ {
 				err = p.Put(t.Context(), "k", []byte("x"))
-				must(t, os.WriteFile(token, []byte("second"), 0o600))
+				require.OK(t, os.WriteFile(token, []byte("second"), 0o600))
 			}
 			if (err == nil) != (c.failure == "") || !strings.Contains(fmt.Sprint(err), c.failure) {
 				t.Errorf("%v, want %q", err, c.failure)

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/pki/ca/token"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
@@ -26,13 +27,6 @@ func TestMain(m *testing.M) {
 		}
 	}
 	os.Exit(dbtest.Main(m))
-}
-
-func noError(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func expectError(t *testing.T, err error, want string) {
@@ -55,13 +49,13 @@ func newFolder(t *testing.T) folder {
 	dir := t.TempDir()
 	f := folder{Master: keyring.NewMaster(dir, services), t: t, dir: dir}
 	_, err := keyring.OpenWith(t.Context(), f.Master, dbtest.Open(t, dir))
-	noError(t, err)
+	require.OK(t, err)
 	return f
 }
 
 func (f folder) file() []byte {
 	text, err := os.ReadFile(filepath.Join(f.dir, keyring.MasterName))
-	noError(f.t, err)
+	require.OK(f.t, err)
 	return text
 }
 
@@ -70,7 +64,7 @@ func (f folder) protect(p keyring.Protection) error {
 	f.t.Helper()
 	before := f.file()
 	u, _, err := f.NewUpdate(&p)
-	noError(f.t, err)
+	require.OK(f.t, err)
 	err = f.Apply(f.t.Context(), u)
 	if err != nil && !bytes.Equal(f.file(), before) {
 		f.t.Errorf("the file was changed in spite of: %v", err)
@@ -106,8 +100,8 @@ func (f folder) checkContract(p keyring.Protection) {
 	t := f.t
 	t.Helper()
 	sealed, err := f.Seal("test", []byte("text"))
-	noError(t, err)
-	noError(t, f.protect(p))
+	require.OK(t, err)
+	require.OK(t, f.protect(p))
 
 	var plain struct {
 		Keyset struct {
@@ -115,8 +109,8 @@ func (f folder) checkContract(p keyring.Protection) {
 		}
 	}
 	exported, err := f.Export()
-	noError(t, err)
-	noError(t, json.Unmarshal(exported, &plain))
+	require.OK(t, err)
+	require.OK(t, json.Unmarshal(exported, &plain))
 	for _, key := range plain.Keyset.Key {
 		if bytes.Contains(f.file(), []byte(key.KeyData.Value)) {
 			t.Error("the file has a key in the clear")
@@ -125,12 +119,12 @@ func (f folder) checkContract(p keyring.Protection) {
 	expectError(t, keyring.NewMaster(f.dir, nil).Load(t.Context()), "cannot unlock")
 
 	shared, err := f.Share()
-	noError(t, err)
+	require.OK(t, err)
 	joined := t.TempDir()
-	noError(t, keyring.NewMaster(joined, services).Install(t.Context(), shared))
+	require.OK(t, keyring.NewMaster(joined, services).Install(t.Context(), shared))
 	for _, dir := range []string{f.dir, joined} {
 		m := keyring.NewMaster(dir, services)
-		noError(t, m.Load(t.Context()))
+		require.OK(t, m.Load(t.Context()))
 		if text, err := m.Open("test", sealed); string(text) != "text" || m.Protection().Kind != p.Kind {
 			t.Errorf("after a start: %q, %v, protected by %v", text, err, m.Protection())
 		}
@@ -142,14 +136,14 @@ func serveTLS(t *testing.T, h http.HandlerFunc) (url, caFile string) {
 	s := httptest.NewTLSServer(h)
 	t.Cleanup(s.Close)
 	caFile = filepath.Join(t.TempDir(), "ca.pem")
-	noError(t, os.WriteFile(caFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}), 0o600))
+	require.OK(t, os.WriteFile(caFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}), 0o600))
 	return s.URL, caFile
 }
 
 func TestSystemdCredential(t *testing.T) {
 	f, dir := newFolder(t), t.TempDir()
 	p := keyring.Protection{Kind: keyring.Systemd, Name: "keepmq-key"}
-	write := func(text string) { noError(t, os.WriteFile(filepath.Join(dir, p.Name), []byte(text), 0o600)) }
+	write := func(text string) { require.OK(t, os.WriteFile(filepath.Join(dir, p.Name), []byte(text), 0o600)) }
 	expectError(t, f.protect(p), "CREDENTIALS_DIRECTORY is not set")
 	t.Setenv("CREDENTIALS_DIRECTORY", dir)
 	expectError(t, f.protect(p), "LoadCredentialEncrypted=keepmq-key")
@@ -160,14 +154,14 @@ func TestSystemdCredential(t *testing.T) {
 
 	path, good := filepath.Join(f.dir, keyring.MasterName), f.file()
 	changed := bytes.Replace(good, []byte(`"sealed_keyset":"`), []byte(`"sealed_keyset":"AAAA`), 1)
-	noError(t, os.WriteFile(path, changed, 0o600))
+	require.OK(t, os.WriteFile(path, changed, 0o600))
 	f.exits("damaged")
-	noError(t, os.WriteFile(path, good, 0o600))
+	require.OK(t, os.WriteFile(path, good, 0o600))
 
 	write(rand.Text() + rand.Text())
 	f.exits("not the credential that locked")
-	noError(t, f.protect(keyring.Protection{Kind: keyring.File})) // the running server still has the key
-	noError(t, f.start())
+	require.OK(t, f.protect(keyring.Protection{Kind: keyring.File})) // the running server still has the key
+	require.OK(t, f.start())
 }
 
 func TestTokenMustBeConfigured(t *testing.T) {

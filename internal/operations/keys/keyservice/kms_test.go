@@ -15,6 +15,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 )
 
@@ -135,7 +136,7 @@ func TestKMS(t *testing.T) {
 	t.Run("the alias and the default region may change", func(t *testing.T) {
 		k.change(func() { k.alias = secondARN })
 		t.Setenv("AWS_REGION", "us-east-2")
-		noError(t, f.start())
+		require.OK(t, f.start())
 		if got := f.Protection().Name; got != firstARN {
 			t.Errorf("the file names %s", got)
 		}
@@ -164,7 +165,7 @@ func TestKMS(t *testing.T) {
 		t.Setenv("AWS_SECRET_ACCESS_KEY", "")
 		t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
 		t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", agent.URL)
-		noError(t, f.start())
+		require.OK(t, f.start())
 	})
 	k.change(func() { k.disabled = true })
 	f.waits("DisabledException")
@@ -173,20 +174,20 @@ func TestKMS(t *testing.T) {
 func TestKMSReplica(t *testing.T) {
 	k, f := startKMS(t), newFolder(t)
 	p := keyring.Protection{Kind: keyring.AWSKMS, Name: "arn:aws:kms:eu-west-1:111122223333:key/mrk-1234"}
-	noError(t, f.protect(p))
+	require.OK(t, f.protect(p))
 	k.change(func() { k.down = testRegion })
 	f.waits("KMSInternalException")
 
 	t.Setenv("AWS_REGION", "us-east-2")
-	noError(t, f.start())
-	noError(t, f.protect(p))
+	require.OK(t, f.start())
+	require.OK(t, f.protect(p))
 	c, err := f.Check(t.Context())
-	noError(t, err)
+	require.OK(t, err)
 	if c.Protection != p || !strings.Contains(c.Warning, "AWS_SESSION_TOKEN has a fixed end") {
 		t.Errorf("after a rotation with the replica: %+v", c)
 	}
 	k.change(func() { k.down = "us-east-2" })
-	noError(t, f.start())
+	require.OK(t, f.start())
 	k.change(func() { k.disabled = true })
 	f.waits("in us-east-2, KMS answers")
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/operations/keys/keyservice/vaulttest"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 )
@@ -23,10 +24,10 @@ func checkStandby(t *testing.T, v *vaulttest.Vault, p keyring.Protection) {
 	expectError(t, f.protect(p), "certificate") // of the active node
 
 	first, err := os.ReadFile(ca)
-	noError(t, err)
+	require.OK(t, err)
 	second, err := os.ReadFile(v.CAFile)
-	noError(t, err)
-	noError(t, os.WriteFile(ca, append(first, second...), 0o600))
+	require.OK(t, err)
+	require.OK(t, os.WriteFile(ca, append(first, second...), 0o600))
 	f.checkContract(p)
 }
 
@@ -44,9 +45,9 @@ func checkWarnings(t *testing.T, v *vaulttest.Vault, f folder) {
 		settings["policies"] = []string{"server"}
 		made, _ := v.Post("auth/token/create", settings)["auth"].(vaulttest.Object)
 		token, _ := made["client_token"].(string)
-		noError(t, os.WriteFile(v.TokenFile, []byte(token), 0o600))
+		require.OK(t, os.WriteFile(v.TokenFile, []byte(token), 0o600))
 		c, err := f.Check(t.Context())
-		noError(t, err)
+		require.OK(t, err)
 		if c.Problem != "" || !strings.Contains(c.Warning, want) || want == "" && c.Warning != "" || strings.Contains(c.Warning, token) {
 			t.Errorf("%v: got %+v, want %q", settings, c, want)
 		}

@@ -5,6 +5,7 @@ package keyservice
 import (
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/pki/ca/token"
 	"github.com/keepmq/keepmq/internal/pki/ca/token/tokentest"
@@ -15,7 +16,7 @@ func TestToken(t *testing.T) {
 	hsm := tokentest.New(t)
 	hsm.AddAESKey(t, "keepmq")
 	held, err := token.New(token.Config{Module: tokentest.Module, Label: tokentest.Label, PIN: secret.New(tokentest.PIN)})
-	noError(t, err)
+	require.OK(t, err)
 	defer held.Close()
 	defer func(before Services) { services = before }(services)
 	services.Token = func() (*token.Token, error) { return held, nil }
@@ -25,5 +26,5 @@ func TestToken(t *testing.T) {
 	hsm.TakeAway(t)
 	f.waits("token")
 	hsm.PutBack(t)
-	noError(t, f.start())
+	require.OK(t, f.start())
 }

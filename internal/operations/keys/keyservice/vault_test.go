@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/operations/keys/keyservice/vaulttest"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
@@ -16,8 +17,8 @@ import (
 func TestVault(t *testing.T) {
 	testtier.Mark(t, testtier.Slow)
 	free, err := net.Listen("tcp", "127.0.0.1:0")
-	noError(t, err)
-	noError(t, free.Close())
+	require.OK(t, err)
+	require.OK(t, free.Close())
 	v := vaulttest.Start(t, free.Addr().String())
 	for _, entry := range v.Env() {
 		name, value, _ := strings.Cut(entry, "=")
@@ -53,25 +54,25 @@ func TestVault(t *testing.T) {
 		if c, _ := f.Check(t.Context()); c.Problem == "" || strings.Contains(c.Problem, token) {
 			t.Errorf("with a revoked token: %+v", c)
 		}
-		noError(t, os.WriteFile(v.TokenFile, []byte("\ufeff"+v.NewToken(vaulttest.Policy)+"\r\n"), 0o600))
-		noError(t, f.start())
+		require.OK(t, os.WriteFile(v.TokenFile, []byte("\ufeff"+v.NewToken(vaulttest.Policy)+"\r\n"), 0o600))
+		require.OK(t, f.start())
 	})
 	t.Run("a rotation moves to the newest version of Vault's key", func(t *testing.T) {
 		rotated, forgotten := protected(t), protected(t)
 		v.Post("transit/keys/keepmq/rotate", nil)
-		noError(t, rotated.protect(p))
+		require.OK(t, rotated.protect(p))
 		v.Post("transit/keys/keepmq/config", vaulttest.Object{"min_decryption_version": 2})
-		noError(t, rotated.start())
+		require.OK(t, rotated.start())
 		forgotten.waits("too old")
-		noError(t, forgotten.protect(p))
-		noError(t, forgotten.start())
+		require.OK(t, forgotten.protect(p))
+		require.OK(t, forgotten.start())
 	})
 	t.Run("a standby node leads to the active one", func(t *testing.T) { checkStandby(t, v, p) })
 	t.Run("a token with a fixed end gets a warning", func(t *testing.T) { checkWarnings(t, v, protected(t)) })
 	t.Run("Vault may move", func(t *testing.T) {
 		f := protected(t)
 		t.Setenv("VAULT_ADDR", strings.Replace(v.URL, "127.0.0.1", "localhost", 1)+"/")
-		noError(t, f.start())
+		require.OK(t, f.start())
 	})
 	t.Run("an unknown authority is refused", func(t *testing.T) {
 		f := protected(t)
@@ -83,8 +84,8 @@ func TestVault(t *testing.T) {
 		v.Seal()
 		f.waits("Vault is sealed")
 		expectError(t, f.protect(p), "Vault is sealed")
-		noError(t, f.protect(keyring.Protection{Kind: keyring.File}))
-		noError(t, f.start())
+		require.OK(t, f.protect(keyring.Protection{Kind: keyring.File}))
+		require.OK(t, f.start())
 	})
 }
 

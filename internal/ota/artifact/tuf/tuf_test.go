@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 var (
@@ -19,13 +21,9 @@ func key(n byte) ed25519.PrivateKey { return ed25519.NewKeyFromSeed(bytes.Repeat
 // proof adds a root to earlier ones, and signs version 5 under it.
 func proof(t testing.TB, rootKey, online byte, earlier ...string) Proof {
 	root, err := NewRoot(int64(len(earlier)+1), now.AddDate(1, 0, 0), key(online).Public().(ed25519.PublicKey), key(rootKey))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	p, err := Sign(append(earlier, root), key(online), 5, now, files)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	return p
 }
 

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -27,13 +28,6 @@ var (
 	filters = []string{"a"}
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func open(t *testing.T, cfg consumer.Config, claim engine.Claim) *consumer.Consumer {
 	t.Helper()
 	cfg.ReadSize = 2
@@ -44,7 +38,7 @@ func open(t *testing.T, cfg consumer.Config, claim engine.Claim) *consumer.Consu
 		cfg.Report = func(err error) { t.Error(err) }
 	}
 	c := consumer.New(cfg)
-	must(t, c.Open(t.Context(), claim, filters))
+	require.OK(t, c.Open(t.Context(), claim, filters))
 	t.Cleanup(c.Stop)
 	return c
 }
@@ -53,11 +47,11 @@ func open(t *testing.T, cfg consumer.Config, claim engine.Claim) *consumer.Consu
 func publish(t *testing.T, e engine.Engine, qos byte, payloads string) {
 	t.Helper()
 	name, err := topic.ParseName("a")
-	must(t, err)
+	require.OK(t, err)
 	for payload := range strings.FieldsSeq(payloads) {
 		done := make(chan error, 1)
 		e.Publish(t.Context(), &engine.Message{Org: owner.Org, Topic: name, QoS: qos, Payload: []byte(payload)}, func(err error) { done <- err })
-		must(t, <-done)
+		require.OK(t, <-done)
 	}
 }
 
@@ -108,7 +102,7 @@ func TestOrder(t *testing.T) {
 		}
 		expect(t, c, want)
 		expect(t, c, "")
-		remotetest.Soon(t, "there is no lag", func() bool {
+		require.Eventually(t, 8*time.Second, "there is no lag", func() bool {
 			lag, err := c.Lag(t.Context())
 			return err == nil && lag == consumer.Lag{}
 		})
@@ -171,13 +165,13 @@ func TestCrashBeforeTheAcknowledgement(t *testing.T) {
 		defer store.Crash(t)
 		return apply(ctx, b)
 	})
-	must(t, err)
+	require.OK(t, err)
 
 	e = store.Open(t)
 	c = open(t, consumer.Config{Engine: e, Ordered: true}, durable)
 	publish(t, e, 1, "4")
 	_, err = c.Consume(t.Context(), apply)
-	must(t, err)
+	require.OK(t, err)
 	if strings.Join(applied, "") != "1234" || strings.Join(skipped, "") != "123" {
 		t.Errorf("applied %q, skipped %q", applied, skipped)
 	}
@@ -227,11 +221,11 @@ func TestFullQueueEndsTheLoopAndWakesTheSupervisor(t *testing.T) {
 	<-blocked
 	publish(t, e, 1, "1 2 3")
 	<-interrupted
-	remotetest.Soon(t, "the supervisor sees the loss", reconciled.Load)
+	require.Eventually(t, 8*time.Second, "the supervisor sees the loss", reconciled.Load)
 
 	c.Stop()
-	must(t, c.Open(t.Context(), claim, filters))
-	must(t, c.Lost())
+	require.OK(t, c.Open(t.Context(), claim, filters))
+	require.OK(t, c.Lost())
 	publish(t, e, 1, "4")
 	expect(t, c, "4")
 }
@@ -307,7 +301,7 @@ func TestBatchesDoNotAllocateForEachMessage(t *testing.T) {
 			b.PutBack(n)
 			return nil
 		})
-		must(t, err)
+		require.OK(t, err)
 	})
 	if n != 2000 || allocations > 100 {
 		t.Errorf("%v allocations for %d messages", allocations, n)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -62,7 +63,7 @@ func TestReleaseKeepsQoS0InOrder(t *testing.T) {
 	c, _ := openKeeping(t, e)
 	publish(t, local, 0, "first")
 	arrived := time.Now().UnixMilli()
-	remotetest.Soon(t, "the mark is stored", e.marked.Load)
+	require.Eventually(t, 8*time.Second, "the mark is stored", e.marked.Load)
 	var releasing sync.WaitGroup
 	releasing.Go(func() { release(t, c, 0, true) })
 	want := "first"
@@ -75,7 +76,7 @@ func TestReleaseKeepsQoS0InOrder(t *testing.T) {
 		t.Error("the mark is left")
 	}
 	name, err := topic.ParseName("a")
-	must(t, err)
+	require.OK(t, err)
 	local.Publish(t.Context(), &engine.Message{Org: owner.Org, Topic: name, Retain: true, Payload: []byte("retained")}, nil)
 
 	next, _ := openKeeping(t, local)
@@ -90,7 +91,7 @@ func TestReleaseKeepsQoS0InOrder(t *testing.T) {
 		b.PutBack(1)
 		return nil
 	})
-	must(t, err)
+	require.OK(t, err)
 	expect(t, next, want+" retained live")
 }
 
@@ -104,22 +105,22 @@ func TestGap(t *testing.T) {
 			before := time.Now().Truncate(time.Millisecond)
 			publish(t, local, 0, "1")
 			after := time.Now()
-			remotetest.Soon(t, "the mark is stored", e.marked.Load)
+			require.Eventually(t, 8*time.Second, "the mark is stored", e.marked.Load)
 			switch cause {
 			case "crash":
 				c.Abandon()
 				_, gaps = openKeeping(t, e)
-				remotetest.Soon(t, "the gap is not reported again", func() bool { return !e.marked.Load() })
+				require.Eventually(t, 8*time.Second, "the gap is not reported again", func() bool { return !e.marked.Load() })
 			case "untold loss":
 				release(t, c, 1, false)
 				_, gaps = openKeeping(t, e)
 			case "broken link":
 				host.Down()
-				remotetest.Soon(t, "the session is lost", func() bool { return c.Lost() != nil })
+				require.Eventually(t, 8*time.Second, "the session is lost", func() bool { return c.Lost() != nil })
 				host.Up()
-				remotetest.Soon(t, "it is back", func() bool { return c.Open(t.Context(), durable, filters) == nil })
+				require.Eventually(t, 8*time.Second, "it is back", func() bool { return c.Open(t.Context(), durable, filters) == nil })
 			}
-			remotetest.Soon(t, "the gap is reported", func() bool { return len(gaps) == 1 })
+			require.Eventually(t, 8*time.Second, "the gap is reported", func() bool { return len(gaps) == 1 })
 			if g := <-gaps; g.From.Before(before) || g.From.After(after) || g.To.Before(after) {
 				t.Errorf("the gap is %v to %v, and the message came at %v", g.From, g.To, after)
 			}
@@ -146,8 +147,8 @@ func TestPostponedQoS0IsPartOfTheGap(t *testing.T) {
 		b.Postpone()
 		return nil
 	})
-	must(t, err)
-	remotetest.Soon(t, "the mark is stored", e.marked.Load)
+	require.OK(t, err)
+	require.Eventually(t, 8*time.Second, "the mark is stored", e.marked.Load)
 	c.Rewind()
 	expect(t, c, "2") // the Handler has the other one
 	c.Abandon()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -30,16 +31,12 @@ func openRecorded(t *testing.T, fs vfs.FS) *recordedEngine {
 	o := options(fs)
 	o.Limits = embedded.Limits{}
 	e, err := embedded.Open(t.Context(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	t.Cleanup(func() { _ = e.Close() })
 	own := id("recorder")
 	own.Owner.Kind = auth.System
 	claimed, err := e.Claim(t.Context(), engine.Claim{ID: own, Expiry: engine.Forever, Sink: new(quiet)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	subscribe(t, claimed.Session, "#", 1)
 	return &recordedEngine{Engine: e, t: t, recorder: claimed.Session}
 }
@@ -185,9 +182,7 @@ func TestRetainedQoS0IsSyncedSoon(t *testing.T) {
 		all, _ := topic.ParseFilter("#")
 		kept := 0
 		for _, err := range openRecorded(t, fs.CrashClone(vfs.CrashCloneCfg{})).Retained(t.Context(), "a", all) {
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.OK(t, err)
 			kept++
 		}
 		if kept != 1 {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
@@ -22,9 +23,7 @@ import (
 func readAll(t *testing.T, s engine.Session, after engine.Offset) []engine.Entry {
 	t.Helper()
 	entries, err := s.Read(t.Context(), after, make([]engine.Entry, 0, 1000))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	return entries
 }
 
@@ -84,9 +83,7 @@ func TestClientThatLeavesKeepsItsOffsets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := vfs.NewCrashableMem()
 		e := openRecorded(t, fs)
-		if err := e.connectBackEnd().Close(t.Context(), engine.Close{Expiry: time.Hour}); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, e.connectBackEnd().Close(t.Context(), engine.Close{Expiry: time.Hour}))
 		e = openRecorded(t, fs.CrashClone(vfs.CrashCloneCfg{}))
 		e.send("a", "2", true)
 		e.wantAcked(engine.PacedDelay-time.Millisecond, 0) // an offline session holds nobody up
@@ -233,9 +230,7 @@ func (w *earlyWorld) cutPower() {
 	w.mu.Unlock()
 	_ = w.e.Close() // what it still acknowledges is not on the disk that goes on
 	w.acked = acked
-	if err := embedded.CheckStore(w.fs, "data"); err != nil {
-		w.t.Fatal(err)
-	}
+	require.OK(w.t, embedded.CheckStore(w.fs, "data"))
 	w.e = openRecorded(w.t, w.fs)
 	for _, r := range w.readers {
 		r.session = nil
@@ -248,9 +243,7 @@ func (w *earlyWorld) step() {
 	case r.session == nil || n < 1:
 		w.connect(r)
 	case n < 2:
-		if err := r.session.Close(w.t.Context(), engine.Close{Expiry: time.Hour}); err != nil {
-			w.t.Fatal(err)
-		}
+		require.OK(w.t, r.session.Close(w.t.Context(), engine.Close{Expiry: time.Hour}))
 		r.session = nil
 	case n < 3:
 		w.cutPower()

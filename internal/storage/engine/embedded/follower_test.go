@@ -17,6 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
@@ -38,24 +39,17 @@ type followed struct {
 	log     bytes.Buffer
 }
 
-func succeed(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func newFollowed(t *testing.T) *followed {
 	o := embedded.StoreOptions(1 << 20)
 	o.FS, o.DisableWAL, o.Logger = vfs.NewMem(), true, embedded.PebbleLogger{}
 	db, err := pebble.Open("data", o)
-	succeed(t, err)
+	require.OK(t, err)
 	f := &followed{db: db}
 	f.follower = embedded.NewFollower(db, slog.New(slog.NewTextHandler(&f.log, nil)))
 	t.Cleanup(func() {
 		f.Close(t)
 		f.follower.Reset()
-		succeed(t, db.Close())
+		require.OK(t, db.Close())
 		if log := f.log.String(); strings.Count(log, "\n") != f.reloads {
 			t.Errorf("want %d reloads, but the log is:\n%s", f.reloads, log)
 		}
@@ -93,9 +87,9 @@ func (f *followed) compare(t *testing.T) {
 	fresh := embedded.NewFollower(f.db, slog.New(slog.DiscardHandler))
 	defer fresh.Reset()
 	want, err := fresh.Describe()
-	succeed(t, err)
+	require.OK(t, err)
 	got, err := f.follower.Describe()
-	succeed(t, err)
+	require.OK(t, err)
 	if !slices.Equal(got, want) {
 		t.Errorf("the follower has\n%s\nand the store\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
@@ -110,7 +104,7 @@ func (f *followed) elect(t *testing.T, resuming bool) *partition.Engine {
 	o := options(vfs.NewMem())
 	o.Replica, o.Follower, o.Loaded, o.Resuming = f, f.follower, &f.loaded, resuming
 	e, err := embedded.Open(context.Background(), o)
-	succeed(t, err)
+	require.OK(t, err)
 	f.leader = e
 	return partition.New(e)
 }
@@ -140,7 +134,7 @@ func (f *followed) connect(t *testing.T, devices int) {
 	for n := range devices {
 		will := &engine.Will{Message: *msg(t, "gone", "", 1)}
 		found, err := f.leader.Claim(t.Context(), engine.Claim{ID: id(fmt.Sprint(n)), Expiry: time.Hour, Sink: &quiet{}, Will: will})
-		succeed(t, err)
+		require.OK(t, err)
 		subscribe(t, found.Session, fmt.Sprint("site/", n, "/t"), 1)
 	}
 }
@@ -199,7 +193,7 @@ func TestFollowerThroughNewLayouts(t *testing.T) {
 		e := f.elect(t, false)
 		f.connect(t, 40)
 		for _, partitions := range []int{3, 6, 20} {
-			succeed(t, e.Repartition(t.Context(), "a", partitions, "site/{key}/#"))
+			require.OK(t, e.Repartition(t.Context(), "a", partitions, "site/{key}/#"))
 			f.Crash(t)
 			e = f.elect(t, false)
 			stats, err := e.Stats(t.Context(), auth.Principal{Org: "a"})
@@ -215,14 +209,14 @@ func TestFollowerThroughAnImport(t *testing.T) {
 	f.reloads = 1
 	f.Open(t)
 	f.connect(t, 5)
-	succeed(t, publishWait(f.leader, msg(t, "site/1/t", "queued", 1)))
+	require.OK(t, publishWait(f.leader, msg(t, "site/1/t", "queued", 1)))
 	backup, resume, err := f.leader.Snapshot()
-	succeed(t, err)
+	require.OK(t, err)
 	resume()
 	f.connect(t, 8)
 	records := backup.Export(t.Context(), "a")
-	succeed(t, f.leader.Import(t.Context(), "a", records, func() error { return nil }))
-	succeed(t, backup.Close())
+	require.OK(t, f.leader.Import(t.Context(), "a", records, func() error { return nil }))
+	require.OK(t, backup.Close())
 	f.Crash(t)
 	f.loaded.Store(0)
 	stats, err := f.Open(t).Stats(t.Context(), auth.Principal{Org: "a"})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
 )
@@ -18,23 +19,23 @@ func TestSweeperSparesWhatARestoreBrings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		e, err := embedded.Open(ctx, options(vfs.NewMem()))
-		must(t, err)
+		require.OK(t, err)
 		defer e.Close()
 		for _, client := range []string{"ended", "other"} {
 			subscribe(t, claim(t, e, client, time.Hour, &quiet{}), "t", 1)
 		}
-		must(t, publishWait(e, msg(t, "t", strings.Repeat("shared", 1000), 1)))
+		require.OK(t, publishWait(e, msg(t, "t", strings.Repeat("shared", 1000), 1)))
 		backup, resume, err := e.Snapshot()
-		must(t, err)
+		require.OK(t, err)
 		resume()
 		defer backup.Close()
 
 		e.StopSweeper()
 		_, err = e.Claim(ctx, engine.Claim{ID: id("ended"), Clean: true, Sink: &quiet{}})
-		must(t, err)
+		require.OK(t, err)
 		synctest.Wait()
 		finish := e.FindGarbage(t)
-		must(t, e.Import(ctx, "a", backup.Export(ctx, "a"), func() error { return nil }))
+		require.OK(t, e.Import(ctx, "a", backup.Export(ctx, "a"), func() error { return nil }))
 		finish()
 
 		for _, client := range []string{"ended", "other"} {

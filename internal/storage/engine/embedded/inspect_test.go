@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
 )
@@ -19,23 +20,23 @@ func TestInspectFindsOldestMessage(t *testing.T) {
 	o := options(vfs.NewMem())
 	o.Now = func() time.Time { return time.Unix(clock.Load(), 0) }
 	e, err := embedded.Open(t.Context(), o)
-	must(t, err)
+	require.OK(t, err)
 	s := claim(t, e, "slow", time.Hour, &quiet{})
 	subscribe(t, s, "#", 1)
 	for range 4 {
 		clock.Add(1)
-		must(t, publishWait(e, msg(t, "t", "x", 1)))
+		require.OK(t, publishWait(e, msg(t, "t", "x", 1)))
 	}
 	_, err = s.Read(t.Context(), 0, make([]engine.Entry, 0, 4))
-	must(t, err)
+	require.OK(t, err)
 	s.Ack(1)
 	s.Ack(3)
-	must(t, s.Close(t.Context(), engine.Close{Expiry: time.Hour}))
-	must(t, e.Close())
+	require.OK(t, s.Close(t.Context(), engine.Close{Expiry: time.Hour}))
+	require.OK(t, e.Close())
 
 	e = open(t, o)
 	info, err := e.Inspect(t.Context(), id("slow"))
-	must(t, err)
+	require.OK(t, err)
 	if info.Oldest.Unix() != start+2 || info.Queue.Messages != 2 || len(info.Subscriptions) != 1 {
 		t.Errorf("after a restart: %+v", info)
 	}
@@ -47,10 +48,10 @@ func TestListingSubscribersBlocksNothing(t *testing.T) {
 	m := msg(t, "t", "x", 1)
 	listed := 0
 	for _, err := range e.Subscribers(t.Context(), "a", m.Topic) {
-		must(t, err)
+		require.OK(t, err)
 		listed++
 		subscribe(t, claim(t, e, "second", time.Hour, &quiet{}), "#", 1)
-		must(t, publishWait(e, m))
+		require.OK(t, publishWait(e, m))
 	}
 	if listed != 1 {
 		t.Errorf("listed %d subscribers", listed)
@@ -64,7 +65,7 @@ func TestEachQueueInSeveralSteps(t *testing.T) {
 		claim(t, e, strconv.Itoa(i), time.Hour, &quiet{})
 	}
 	calls, seen := 0, map[uint64]bool{}
-	must(t, e.EachQueue(t.Context(), "a", func(q engine.Queue) {
+	require.OK(t, e.EachQueue(t.Context(), "a", func(q engine.Queue) {
 		calls++
 		seen[q.ID] = true
 	}))
@@ -82,9 +83,7 @@ func BenchmarkSubscribers(b *testing.B) {
 	before := processorTime(b)
 	for b.Loop() {
 		for _, err := range e.Subscribers(b.Context(), "a", name) {
-			if err != nil {
-				b.Fatal(err)
-			}
+			require.OK(b, err)
 		}
 	}
 	reportProcessorTime(b, before)

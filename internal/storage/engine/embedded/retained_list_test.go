@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -29,9 +30,7 @@ func TestListRetainedMergesPending(t *testing.T) {
 	}
 	e, err := embedded.Open(t.Context(), embedded.Options{Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler),
 		Sealer: func(context.Context, auth.OrgID) (embedded.Sealer, error) { return unsealed{}, nil }})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	defer func() { check(e.Close()) }()
 	var committed sync.WaitGroup
 	defer committed.Wait()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -32,10 +33,10 @@ type absentRights struct {
 func newAbsentRights(t *testing.T) *absentRights {
 	r := &absentRights{t: t, fs: vfs.NewMem(), answer: new(engine.Recipient)}
 	r.open()
-	t.Cleanup(func() { must(t, r.e.Close()) })
+	t.Cleanup(func() { require.OK(t, r.e.Close()) })
 	s := claim(t, r.e, "guest", time.Hour, &quiet{})
 	subscribe(t, s, "#", 1)
-	must(t, s.Close(t.Context(), engine.Close{Expiry: time.Hour}))
+	require.OK(t, s.Close(t.Context(), engine.Close{Expiry: time.Hour}))
 	return r
 }
 
@@ -44,7 +45,7 @@ func (r *absentRights) open() {
 	o.Limits.Queue = 4
 	var err error
 	r.e, err = embedded.Open(r.t.Context(), o)
-	must(r.t, err)
+	require.OK(r.t, err)
 	r.e.FollowRights(func(context.Context, engine.SessionID) (*engine.Recipient, error) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -69,7 +70,7 @@ func (r *absentRights) set(answer *engine.Recipient, failure error) {
 
 func (r *absentRights) change(answer *engine.Recipient, failure error) {
 	r.set(answer, failure)
-	must(r.t, r.e.RightsChanged(auth.Principal{Org: "a"}))
+	require.OK(r.t, r.e.RightsChanged(auth.Principal{Org: "a"}))
 	time.Sleep(time.Second)
 }
 
@@ -77,7 +78,7 @@ func (r *absentRights) change(answer *engine.Recipient, failure error) {
 func (r *absentRights) publish(name string, n int) {
 	r.t.Helper()
 	for range n {
-		must(r.t, publishWait(r.e, msg(r.t, name, name, 1)))
+		require.OK(r.t, publishWait(r.e, msg(r.t, name, name, 1)))
 	}
 }
 
@@ -111,7 +112,7 @@ func TestRightsOfAbsentClient(t *testing.T) {
 			r.publish("before", 4)
 			r.change(allowing(), nil)
 			r.publish("during", 10)
-			must(r.t, r.e.Close())
+			require.OK(r.t, r.e.Close())
 			r.set(nil, away)
 			r.open()
 			r.publish("during", 10)
@@ -126,7 +127,7 @@ func TestRightsOfAbsentClient(t *testing.T) {
 			r.want("plant")
 		},
 		"the rights are asked for after a restart": func(r *absentRights) {
-			must(r.t, r.e.Close())
+			require.OK(r.t, r.e.Close())
 			r.set(allowing("guest"), nil)
 			r.open()
 			r.publish("plant", 10)
@@ -135,7 +136,7 @@ func TestRightsOfAbsentClient(t *testing.T) {
 		"a change while it is connected holds when it has left": func(r *absentRights) {
 			s := claim(r.t, r.e, "guest", time.Hour, &quiet{})
 			r.change(allowing(), nil)
-			must(r.t, s.Close(r.t.Context(), engine.Close{Expiry: time.Hour}))
+			require.OK(r.t, s.Close(r.t.Context(), engine.Close{Expiry: time.Hour}))
 			synctest.Wait()
 			r.publish("plant", 10)
 			r.want()
@@ -143,8 +144,8 @@ func TestRightsOfAbsentClient(t *testing.T) {
 		"a token's rights stay": func(r *absentRights) {
 			r.set(nil, nil)
 			s := claim(r.t, r.e, "guest", time.Hour, &quiet{})
-			must(r.t, s.SetRecipient(r.t.Context(), *allowing("guest")))
-			must(r.t, s.Close(r.t.Context(), engine.Close{Expiry: time.Hour}))
+			require.OK(r.t, s.SetRecipient(r.t.Context(), *allowing("guest")))
+			require.OK(r.t, s.Close(r.t.Context(), engine.Close{Expiry: time.Hour}))
 			synctest.Wait()
 			r.publish("plant", 10)
 			r.want()
@@ -161,7 +162,7 @@ func TestRefusedPublisherIsNamed(t *testing.T) {
 	o := options(vfs.NewMem())
 	o.Limits.Queue, o.LimitLog = 1, quota.NewLog(nil)
 	e, err := embedded.Open(t.Context(), o)
-	must(t, err)
+	require.OK(t, err)
 	defer e.Close()
 	subscribe(t, claim(t, e, "laptop", time.Hour, &quiet{}), "#", 1)
 	boiler := claim(t, e, "boiler", 0, &quiet{})

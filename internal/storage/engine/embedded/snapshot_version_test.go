@@ -10,12 +10,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
 )
 
 func collectRecords(t *testing.T, records engine.Records) (all [][2][]byte) {
-	must(t, records(func(key, value []byte) error {
+	require.OK(t, records(func(key, value []byte) error {
 		all = append(all, [2][]byte{bytes.Clone(key), bytes.Clone(value)})
 		return nil
 	}))
@@ -29,13 +30,13 @@ func TestVersionChangesWithTheRecords(t *testing.T) {
 	o := options(vfs.NewMem())
 	o.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
 	e, err := embedded.Open(ctx, o)
-	must(t, err)
+	require.OK(t, err)
 	defer e.Close()
 	clients := []string{"0", "1", "2", "3"}
 	await := func(call func(done func(error))) {
 		result := make(chan error, 1)
 		call(func(err error) { result <- err })
-		must(t, <-result)
+		require.OK(t, <-result)
 	}
 	publish := func(name string) {
 		m := msg(t, name, time.Now().Format("05.000000000"), byte(1+random.IntN(2)))
@@ -52,7 +53,7 @@ func TestVersionChangesWithTheRecords(t *testing.T) {
 			claim.Queue, claim.DropOldest = 6, true
 		}
 		claimed, err := e.Claim(ctx, claim)
-		must(t, err)
+		require.OK(t, err)
 		s := claimed.Session
 		subscribe(t, s, client, 2)
 		subscribe(t, s, "shared", 2)
@@ -60,7 +61,7 @@ func TestVersionChangesWithTheRecords(t *testing.T) {
 	}
 	snapshot := func() *embedded.Snapshot {
 		s, resume, err := e.Snapshot()
-		must(t, err)
+		require.OK(t, err)
 		resume()
 		return s.(*embedded.Snapshot)
 	}
@@ -76,25 +77,25 @@ func TestVersionChangesWithTheRecords(t *testing.T) {
 		case action == 0:
 			open(client, true)
 		case action == 1: // a restore that brings other content under the same keys and cursors
-			must(t, e.Import(ctx, "a", func(add func(key, value []byte) error) error {
+			require.OK(t, e.Import(ctx, "a", func(add func(key, value []byte) error) error {
 				for _, record := range old {
 					value := bytes.Clone(record[1])
 					if record[0][1] == 'm' {
 						value[len(value)-1]++
 					}
-					must(t, add(record[0], value))
+					require.OK(t, add(record[0], value))
 				}
 				return nil
 			}, func() error { return nil }))
 			restored := snapshot()
 			compareVersions(t, step, before, restored, old)
-			must(t, restored.Close())
-			must(t, e.Import(ctx, "a", before.Export(ctx, "a"), func() error { return nil }))
+			require.OK(t, restored.Close())
+			require.OK(t, e.Import(ctx, "a", before.Export(ctx, "a"), func() error { return nil }))
 		case action < 8:
 			ahead.Add(int64(20 * time.Second)) // reading removes what has expired
 			s := open(client, false)
 			entries, err := s.Read(ctx, 0, make([]engine.Entry, 0, 64))
-			must(t, err)
+			require.OK(t, err)
 			if len(entries) > 0 && action < 5 {
 				s.Ack(entries[random.IntN(len(entries))].Offset)
 			} else if len(entries) > 0 && entries[0].Delivery.QoS == 2 && !entries[0].Released {
@@ -108,8 +109,8 @@ func TestVersionChangesWithTheRecords(t *testing.T) {
 		}
 		now := snapshot()
 		unchanged += compareVersions(t, step, before, now, old)
-		must(t, before.Close())
-		must(t, now.Close())
+		require.OK(t, before.Close())
+		require.OK(t, now.Close())
 	}
 	if unchanged == 0 {
 		t.Error("no range kept its version")
@@ -123,9 +124,9 @@ func compareVersions(t *testing.T, step int, before, now *embedded.Snapshot, old
 	for i := 0; i+length < len(old); i += length {
 		after, want := old[i][0], old[i+1:i+1+length]
 		was, err := before.Version(ctx, "a", after, want[length-1][0])
-		must(t, err)
+		require.OK(t, err)
 		is, err := now.Version(ctx, "a", after, want[length-1][0])
-		must(t, err)
+		require.OK(t, err)
 		if was == nil || !bytes.Equal(was, is) {
 			continue
 		}

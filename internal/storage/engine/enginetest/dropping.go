@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -28,9 +29,7 @@ func queueOf(t *testing.T, e engine.Engine, name string) engine.Queue {
 	t.Helper()
 	settle(t, e)
 	info, err := e.(engine.Inspector).Inspect(context.Background(), sid("a", name))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	return info.Queue
 }
 
@@ -118,9 +117,7 @@ func testLongestGivesWay(t *testing.T, s Store) {
 			fill("4/t", 3)
 			settle(t, e)
 			healthy.wantRead("m", "m", "m")
-			if err := e.Drop(context.Background(), auth.Principal{Org: "a"}); err != nil {
-				t.Fatal(err)
-			}
+			require.OK(t, e.Drop(context.Background(), auth.Principal{Org: "a"}))
 		})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -34,9 +35,7 @@ func eachKindOfPair(t *testing.T, s Store, run func(t *testing.T, e engine.Engin
 				e := s.Open(t)
 				run(t, e, first, second)
 				// Dropping only the members would hand their jobs on, and those could reach the next pair.
-				if err := e.Drop(context.Background(), auth.Principal{Org: "a"}); err != nil {
-					t.Fatal(err)
-				}
+				require.OK(t, e.Drop(context.Background(), auth.Principal{Org: "a"}))
 			})
 		}
 	}
@@ -143,9 +142,7 @@ func testSharedHandoverQoS2(t *testing.T, s Store) {
 		dying.read()
 		publishJobs(t, e, 2, "waiting")
 		heir := worker(t, e, "second", second)
-		if err := dying.session.Close(context.Background(), end); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, dying.session.Close(context.Background(), end))
 		heir.wantAll("waiting")
 	})
 }
@@ -156,9 +153,7 @@ func testSharedHandoverPaced(t *testing.T, s Store) {
 	worker(t, e, "absent", time.Hour).close(time.Hour)
 	publishJobs(t, e, 1, numbers(700)...)
 	heir := worker(t, e, "heir", 0)
-	if err := e.Drop(context.Background(), sid("a", "absent").Owner); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, e.Drop(context.Background(), sid("a", "absent").Owner))
 	select {
 	case <-heir.arrived:
 	case <-time.After(timeout):

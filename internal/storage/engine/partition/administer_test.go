@@ -7,19 +7,20 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // leaveSession leaves an offline session that has a part in every partition.
 func leaveSession(r *rig, name string) {
 	c := connect(r, claimOf(name), "site/+/t")
-	must(0, c.Session.Close(r.t.Context(), engine.Close{Expiry: time.Hour}))
+	require.Value(0, c.Session.Close(r.t.Context(), engine.Close{Expiry: time.Hour}))
 }
 
 func queuesByClient(r *rig) map[string]engine.Queue {
-	must(0, r.awaitEndings(r.t.Context(), testOrg))
+	require.Value(0, r.awaitEndings(r.t.Context(), testOrg))
 	all := map[string]engine.Queue{}
-	must(0, r.EachQueue(r.t.Context(), testOrg, func(q engine.Queue) { all[q.Session.Client] = q }))
+	require.Value(0, r.EachQueue(r.t.Context(), testOrg, func(q engine.Queue) { all[q.Session.Client] = q }))
 	return all
 }
 
@@ -31,7 +32,7 @@ func TestDeleteOffline(t *testing.T) {
 				leaveSession(r, name)
 			}
 			for site := range 8 {
-				must(0, r.publish(site, "x"))
+				require.Value(0, r.publish(site, "x"))
 			}
 			var ids []uint64
 			for _, q := range queuesByClient(r) {
@@ -42,7 +43,7 @@ func TestDeleteOffline(t *testing.T) {
 			connect(r, claimOf("back"))
 			leaveSession(r, "back and gone")
 
-			deleted := must(r.DeleteOffline(t.Context(), testOrg, ids, since))
+			deleted := require.Value(r.DeleteOffline(t.Context(), testOrg, ids, since))
 			r.crash()
 			left := queuesByClient(r)
 			if len(deleted) != 1 || len(left) != 2 || left["back"].Messages != 8 || left["back and gone"].Messages != 8 {
@@ -66,13 +67,13 @@ func TestApplyRules(t *testing.T) {
 				Owners: map[string]engine.SessionRule{claimOf("own").ID.Owner.String(): {EndWhenFull: true}},
 			}
 			time.Sleep(4 * time.Minute)
-			must(0, r.ApplyRules(t.Context(), testOrg, rules))
+			require.Value(0, r.ApplyRules(t.Context(), testOrg, rules))
 			r.crash()
 			time.Sleep(5 * time.Minute)
 			if all := queuesByClient(r); !all["usual"].DropOldest || all["own"].DropOldest || !all["own"].EndWhenFull {
 				t.Errorf("%d partitions, after 9 minutes: %+v", partitions, all)
 			}
-			must(0, r.ApplyRules(t.Context(), testOrg, rules))
+			require.Value(0, r.ApplyRules(t.Context(), testOrg, rules))
 			connect(r, claimOf("back"))
 			time.Sleep(time.Minute + time.Second)
 			if all := queuesByClient(r); len(all) != 2 || all["usual"].ID != 0 {
@@ -92,15 +93,15 @@ func BenchmarkDeleteOffline(b *testing.B) {
 			clients.Go(func() {
 				for i := first; i < sessions; i += atOnce {
 					c := connect(r, claimOf(fmt.Sprint(i)), fmt.Sprint("site/", i, "/t"))
-					must(0, c.Session.Close(b.Context(), engine.Close{Expiry: time.Hour}))
+					require.Value(0, c.Session.Close(b.Context(), engine.Close{Expiry: time.Hour}))
 				}
 			})
 		}
 		clients.Wait()
 		b.StartTimer()
 		var ids []uint64
-		must(0, r.EachQueue(b.Context(), testOrg, func(q engine.Queue) { ids = append(ids, q.ID) }))
-		must(r.DeleteOffline(b.Context(), testOrg, ids, time.Now()))
+		require.Value(0, r.EachQueue(b.Context(), testOrg, func(q engine.Queue) { ids = append(ids, q.ID) }))
+		require.Value(r.DeleteOffline(b.Context(), testOrg, ids, time.Now()))
 		if left := len(queuesByClient(r)); left != 0 {
 			b.Fatalf("%d sessions are left", left)
 		}

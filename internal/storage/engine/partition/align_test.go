@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // Each of two groups has followed a change of layout to a point of its own.
@@ -28,7 +30,7 @@ func TestAlignLayouts(t *testing.T) {
 		save()
 		return nil
 	}
-	must(0, r.Repartition(t.Context(), testOrg, 4, siteKey))
+	require.Value(0, r.Repartition(t.Context(), testOrg, 4, siteKey))
 	save()
 
 	for _, points := range [][2]int{
@@ -38,10 +40,10 @@ func TestAlignLayouts(t *testing.T) {
 		r.close()
 		r.fs = vfs.NewCrashableMem()
 		for group, point := range points {
-			must(vfs.Clone(disks[point], r.fs, strconv.Itoa(group), strconv.Itoa(group)))
+			require.Value(vfs.Clone(disks[point], r.fs, strconv.Itoa(group), strconv.Itoa(group)))
 		}
 		r.open()
-		must(0, r.AlignLayouts(t.Context(), testOrg, must(r.Loads(t.Context()))))
+		require.Value(0, r.AlignLayouts(t.Context(), testOrg, require.Value(r.Loads(t.Context()))))
 		waited := max(points[0], points[1]) < done || min(points[0], points[1]) >= copied // as Copied lets a cluster do
 		c := connect(r, claimOf("a"))
 		if s := r.stats(); waited && (!c.Present || s.Retained != 20 || len(c.read(50)) != 20) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded/embeddedtest"
@@ -45,8 +46,8 @@ func (d *divided) Publish(ctx context.Context, m *engine.Message, done func(erro
 
 // settle waits for the parts that end after another.
 func (d *divided) settle(ctx context.Context) {
-	for _, load := range must(d.Loads(ctx)) {
-		must(0, d.awaitEndings(ctx, load.Org))
+	for _, load := range require.Value(d.Loads(ctx)) {
+		require.Value(0, d.awaitEndings(ctx, load.Org))
 	}
 }
 

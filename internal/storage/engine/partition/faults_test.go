@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -20,7 +21,7 @@ import (
 
 func fill(r *rig) {
 	for site := range 20 {
-		must(0, r.publish(site, "x"))
+		require.Value(0, r.publish(site, "x"))
 	}
 }
 
@@ -50,7 +51,7 @@ func TestMissingPartEndsTheSession(t *testing.T) {
 	r := newRig(t, 3, 4)
 	c := connect(r, claimOf("a"), "#")
 	fill(r)
-	must(0, r.ChangePart(t.Context(), engine.PartChange{ID: member(c), End: true, Born: c.Session.(*session).claim.Part.Born}))
+	require.Value(0, r.ChangePart(t.Context(), engine.PartChange{ID: member(c), End: true, Born: c.Session.(*session).claim.Part.Born}))
 	<-c.Gone()
 	if c := connect(r, claimOf("a")); c.Present || r.stats().Queued != 0 {
 		t.Errorf("the rest goes on: %+v", r.stats())
@@ -74,7 +75,7 @@ func TestLateClaimOfAPartIsRefused(t *testing.T) {
 func TestHalfASubscriptionIsCompleted(t *testing.T) {
 	r := newRig(t, 3, 4)
 	s := connect(r, claimOf("a")).Session.(*session)
-	must(s.partIn(s.home).Subscribe(t.Context(), []engine.Subscription{{Filter: must(topic.ParseFilter("#")), QoS: 1}}))
+	require.Value(s.partIn(s.home).Subscribe(t.Context(), []engine.Subscription{{Filter: require.Value(topic.ParseFilter("#")), QoS: 1}}))
 	r.crash()
 	c := connect(r, claimOf("a"))
 	fill(r)
@@ -91,9 +92,9 @@ func TestResentPublishAndWillAfterTheyHaveMoved(t *testing.T) {
 			k := claimOf(fmt.Sprint("writer", site))
 			k.Will = &engine.Will{Session: k.ID, Message: *message(site, k.ID.Client)}
 			c := connect(r, k)
-			must(0, await(func(done func(error)) { c.Session.Publish(t.Context(), message(site, "once"), 7, done) }))
+			require.Value(0, await(func(done func(error)) { c.Session.Publish(t.Context(), message(site, "once"), 7, done) }))
 		}
-		must(0, r.Repartition(t.Context(), testOrg, partitions, siteKey))
+		require.Value(0, r.Repartition(t.Context(), testOrg, partitions, siteKey))
 	}
 	if got := connect(r, claimOf("reader")).read(50); len(got) != 8 {
 		t.Errorf("%d messages, want 8", len(got))
@@ -101,7 +102,7 @@ func TestResentPublishAndWillAfterTheyHaveMoved(t *testing.T) {
 	for _, want := range []int{8, 0} {
 		wills := 0
 		for w, err := range r.Wills(t.Context()) {
-			must(0, r.DropWill(t.Context(), must(w, err).Session))
+			require.Value(0, r.DropWill(t.Context(), require.Value(w, err).Session))
 			wills++
 		}
 		if wills != want {
@@ -114,13 +115,13 @@ func TestStaleNodeFindsTheNewLayout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 3, 2)
 		reader, claimer := New(r.below), New(r.below)
-		must(LayoutOf(t.Context(), reader, testOrg))
+		require.Value(LayoutOf(t.Context(), reader, testOrg))
 		connect(claimer, claimOf("a"), "#")
 		fill(r)
-		must(0, New(r.below).Repartition(t.Context(), testOrg, 7, siteKey))
+		require.Value(0, New(r.below).Repartition(t.Context(), testOrg, 7, siteKey))
 		var topics []string
-		for info, err := range reader.ListRetained(t.Context(), testOrg, must(topic.ParseFilter("#")), "") {
-			topics = append(topics, must(info, err).Topic.String())
+		for info, err := range reader.ListRetained(t.Context(), testOrg, require.Value(topic.ParseFilter("#")), "") {
+			topics = append(topics, require.Value(info, err).Topic.String())
 		}
 		if len(topics) != 20 || !slices.IsSorted(topics) || len(connect(claimer, claimOf("a")).read(50)) != 20 {
 			t.Errorf("retained: %v", topics)
@@ -133,17 +134,17 @@ func TestQueueIsManagedAsAWhole(t *testing.T) {
 	connect(r, claimOf("a"), "#")
 	fill(r)
 	var all []engine.Queue
-	must(0, r.EachQueue(ctx, testOrg, func(q engine.Queue) { all = append(all, q) }))
+	require.Value(0, r.EachQueue(ctx, testOrg, func(q engine.Queue) { all = append(all, q) }))
 	if len(all) != 1 || all[0].Messages != 20 || all[0].Subscriptions != 1 || all[0].Session != claimOf("a").ID {
 		t.Fatalf("queues: %+v", all)
 	}
 	if err := r.DeleteQueue(ctx, "other", all[0].ID); errs.CodeOf(err) != errs.NotFound {
 		t.Errorf("for another organisation: %v", err)
 	}
-	if n := must(r.ClearQueue(ctx, testOrg, all[0].ID)); n != 20 {
+	if n := require.Value(r.ClearQueue(ctx, testOrg, all[0].ID)); n != 20 {
 		t.Errorf("cleared %d", n)
 	}
-	must(0, r.DeleteQueue(ctx, testOrg, all[0].ID))
+	require.Value(0, r.DeleteQueue(ctx, testOrg, all[0].ID))
 	if _, err := r.Inspect(ctx, all[0].Session); errs.CodeOf(err) != errs.NotFound {
 		t.Errorf("after deletion: %v", err)
 	}
@@ -162,10 +163,10 @@ func TestImportOfHomesNeedsAnUpgradedCluster(t *testing.T) {
 	for _, homes := range []bool{false, true} {
 		from, to := newRig(t, 1, 1), newRig(t, 1, 1)
 		from.Upgraded = func() (bool, error) { return homes, nil }
-		must(0, from.Repartition(ctx, testOrg, 2, siteKey))
+		require.Value(0, from.Repartition(ctx, testOrg, 2, siteKey))
 		fill(from)
 		s, resume, err := from.Snapshot()
-		must(resume(), err)
+		require.Value(resume(), err)
 		for _, upgraded := range []bool{false, true} {
 			to.Upgraded = func() (bool, error) { return upgraded, nil }
 			err := CheckImport(ctx, to, testOrg, s.Export(ctx, testOrg))
@@ -173,7 +174,7 @@ func TestImportOfHomesNeedsAnUpgradedCluster(t *testing.T) {
 				t.Errorf("homes: %t, upgraded: %t: %v", homes, upgraded, err)
 			}
 		}
-		must(0, s.Close())
+		require.Value(0, s.Close())
 	}
 }
 
@@ -187,14 +188,14 @@ func BenchmarkRepartition(b *testing.B) {
 		for worker := range 1000 {
 			clients.Go(func() {
 				for site := worker; site < 100_000; site += 1000 {
-					must(0, r.publish(site, "x"))
+					require.Value(0, r.publish(site, "x"))
 					connect(r, claimOf(strconv.Itoa(site)), fmt.Sprint("site/", site, "/cmd"))
 				}
 			})
 		}
 		clients.Wait()
 		b.StartTimer()
-		must(0, r.Repartition(b.Context(), testOrg, 12, siteKey))
+		require.Value(0, r.Repartition(b.Context(), testOrg, 12, siteKey))
 	}
 }
 
@@ -205,9 +206,9 @@ func TestRetainedMessageComesByItsOffset(t *testing.T) {
 	fill(r)
 	c.read(50)
 	c = connect(r, claimOf("a"))
-	sub := engine.Subscription{Filter: must(topic.ParseFilter("site/1/t")), QoS: 1, Retained: engine.RetainedAlways}
-	last := must(c.Session.Subscribe(t.Context(), []engine.Subscription{sub}))[0].Last
-	must(0, r.publish(2, "new"))
+	sub := engine.Subscription{Filter: require.Value(topic.ParseFilter("site/1/t")), QoS: 1, Retained: engine.RetainedAlways}
+	last := require.Value(c.Session.Subscribe(t.Context(), []engine.Subscription{sub}))[0].Last
+	require.Value(0, r.publish(2, "new"))
 	got := c.read(50)
 	if len(got) != 22 || !got[20].Delivery.Retain || got[20].Offset > last || got[21].Offset <= last {
 		t.Errorf("last is %d, and the entries are %+v", last, got)
@@ -229,7 +230,7 @@ func TestFullDiskBeginsNoPause(t *testing.T) {
 		t.Fatalf("the layout is %+v: %v", layout, err)
 	}
 	restart(1 << 40)
-	must(0, r.Repartition(t.Context(), testOrg, 4, siteKey))
+	require.Value(0, r.Repartition(t.Context(), testOrg, 4, siteKey))
 }
 
 func TestClaimInALongPauseIsRefusedLate(t *testing.T) {

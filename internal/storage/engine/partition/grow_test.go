@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -34,7 +35,7 @@ func (r *rig) double(inPause func()) {
 		}
 		return nil
 	}
-	must(0, control.Repartition(r.t.Context(), testOrg, 4, siteKey))
+	require.Value(0, control.Repartition(r.t.Context(), testOrg, 4, siteKey))
 }
 
 func cleanClaim(name string) engine.Claim {
@@ -61,7 +62,7 @@ func TestPauseMakesNoCallPerSession(t *testing.T) {
 			}
 			r.below.beforePause = sync.OnceFunc(func() { r.below.calls.Store(0) })
 			r.double(nil)
-			began := must(r.fetchLayout(t.Context(), testOrg)).Version
+			began := require.Value(r.fetchLayout(t.Context(), testOrg)).Version
 			if pause := time.Since(time.UnixMilli(int64(began))); pause > 2*pausePoll || r.below.transfers.Load() != 0 {
 				t.Errorf("the pause has waited for %v, and copied %d records", pause, r.below.transfers.Load())
 			}
@@ -130,9 +131,9 @@ func TestClaimCancelsTheReportOfSubscriptions(t *testing.T) {
 		k := claimOf("a")
 		first := connect(r, k, "#").Session.(*session)
 		for partition := range first.partitions().Each {
-			must(0, r.ChangePart(t.Context(), engine.PartChange{ID: k.ID.In(partition), Term: first.claim.Part.Term, SubscribedFor: 4}))
+			require.Value(0, r.ChangePart(t.Context(), engine.PartChange{ID: k.ID.In(partition), Term: first.claim.Part.Term, SubscribedFor: 4}))
 		}
-		must(0, connect(r, k).Session.Close(t.Context(), engine.Close{Expiry: k.Expiry}))
+		require.Value(0, connect(r, k).Session.Close(t.Context(), engine.Close{Expiry: k.Expiry}))
 		r.double(nil)
 		fill(r)
 		if got := connect(r, k).read(50); len(got) != 20 {
@@ -144,7 +145,7 @@ func TestClaimCancelsTheReportOfSubscriptions(t *testing.T) {
 func TestSessionThatEndsWhileItIsCopiedLeavesNoPart(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *rig) {
 		c := connect(New(slowNode{Store: r.below, deaf: true}), claimOf("a"), "#")
-		r.below.beforeAccept = sync.OnceFunc(func() { must(0, c.Session.Close(t.Context(), engine.Close{})) })
+		r.below.beforeAccept = sync.OnceFunc(func() { require.Value(0, c.Session.Close(t.Context(), engine.Close{})) })
 		r.double(nil)
 		r.stats() // it waits for the ends
 		fill(r)
@@ -156,22 +157,22 @@ func TestSessionThatEndsWhileItIsCopiedLeavesNoPart(t *testing.T) {
 
 func TestClientsActDuringThePause(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *rig) {
-		ctx, all := t.Context(), must(topic.ParseFilter("#"))
+		ctx, all := t.Context(), require.Value(topic.ParseFilter("#"))
 		fill(r)
 		coming, going := connect(r, claimOf("coming")), connect(r, claimOf("going"), "#")
 		reader, writer := connect(r, claimOf("reader"), "#"), connect(r, cleanClaim("writer"))
 		var clients sync.WaitGroup
 		r.double(func() {
 			clients.Go(func() {
-				must(coming.Session.Subscribe(ctx, []engine.Subscription{{Filter: all, QoS: 1, Retained: engine.RetainedIfNew}}))
+				require.Value(coming.Session.Subscribe(ctx, []engine.Subscription{{Filter: all, QoS: 1, Retained: engine.RetainedIfNew}}))
 				if got := coming.read(50); len(got) < 20 {
 					t.Errorf("%d of 20 retained messages", len(got))
 				}
 			})
-			clients.Go(func() { must(going.Session.Unsubscribe(ctx, all, "")) })
+			clients.Go(func() { require.Value(going.Session.Unsubscribe(ctx, all, "")) })
 			clients.Go(func() {
 				writer.Session.Publish(ctx, message(20, "last words"), 0, nil)
-				must(0, writer.Session.Close(ctx, engine.Close{}))
+				require.Value(0, writer.Session.Close(ctx, engine.Close{}))
 			})
 			synctest.Wait()
 		})
@@ -194,7 +195,7 @@ func TestBackupHasAnnouncedPartitions(t *testing.T) {
 	connect(r, claimOf("a"), "#")
 	fill(r)
 	r = restored(t, r)
-	must(0, r.Repartition(t.Context(), testOrg, 4, siteKey))
+	require.Value(0, r.Repartition(t.Context(), testOrg, 4, siteKey))
 	fill(r)
 	if got := connect(r, claimOf("a")).read(50); len(got) != 40 {
 		t.Errorf("%d of 40 messages", len(got))
@@ -206,7 +207,7 @@ func TestSessionsOfOneUserSpread(t *testing.T) {
 	const fleet = 40
 	r, ctx, k := newRig(t, 3, 1), t.Context(), claimOf("fleet")
 	homes := func() (n int) {
-		for _, load := range must(r.Loads(ctx)) {
+		for _, load := range require.Value(r.Loads(ctx)) {
 			n += int(min(load.Usage.Sessions, 1))
 		}
 		return n
@@ -218,7 +219,7 @@ func TestSessionsOfOneUserSpread(t *testing.T) {
 		return n
 	}
 	r.Upgraded = func() (bool, error) { return false, nil }
-	must(0, r.Repartition(ctx, testOrg, 3, siteKey))
+	require.Value(0, r.Repartition(ctx, testOrg, 3, siteKey))
 	for i := range fleet {
 		k.ID.Client = strconv.Itoa(i)
 		k.Will = &engine.Will{Session: k.ID, Message: *message(i, "gone")}
@@ -230,16 +231,16 @@ func TestSessionsOfOneUserSpread(t *testing.T) {
 	}
 
 	r.crash() // and all are upgraded
-	must(0, r.Repartition(ctx, testOrg, 4, siteKey))
-	must(0, r.DropWill(ctx, k.ID))
-	if s := must(r.Stats(ctx, k.ID.Owner)); homes() != 4 || s.Sessions != fleet || wills() != fleet-1 || len(connect(r, k).read(5)) != 1 {
+	require.Value(0, r.Repartition(ctx, testOrg, 4, siteKey))
+	require.Value(0, r.DropWill(ctx, k.ID))
+	if s := require.Value(r.Stats(ctx, k.ID.Owner)); homes() != 4 || s.Sessions != fleet || wills() != fleet-1 || len(connect(r, k).read(5)) != 1 {
 		t.Errorf("%d homes, %d wills, and %+v", homes(), wills(), s)
 	}
-	k.Part.Version = must(r.layout(ctx, testOrg)).Version
+	k.Part.Version = require.Value(r.layout(ctx, testOrg)).Version
 	if _, err := tryConnect(r.below, k); !errors.Is(err, engine.ErrLayout) {
 		t.Errorf("the claim of an earlier release: %v", err)
 	}
-	must(0, r.Drop(ctx, k.ID.Owner))
+	require.Value(0, r.Drop(ctx, k.ID.Owner))
 	if s := r.stats(); s.Sessions+s.Queued != 0 || wills() != 0 {
 		t.Errorf("a deleted user has %d wills, and %+v", wills(), s)
 	}
@@ -260,7 +261,7 @@ func BenchmarkGrowth(b *testing.B) {
 		}
 		clients.Wait()
 		r.below.beforePause = sync.OnceFunc(b.StartTimer)
-		must(0, r.Repartition(b.Context(), testOrg, 12, siteKey))
+		require.Value(0, r.Repartition(b.Context(), testOrg, 12, siteKey))
 		b.ReportMetric(float64(r.below.transfers.Load()), "copies")
 	}
 }

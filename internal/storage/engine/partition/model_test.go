@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -53,7 +54,7 @@ func (c *receiver) receive(t *testing.T, r *rig, n, complete int) bool {
 	busy := len(c.open) > 0
 	complete = min(complete, len(c.open))
 	for _, e := range c.open[:complete] {
-		must(0, await(func(done func(error)) { c.held.Session.Release(e.Offset, done) }))
+		require.Value(0, await(func(done func(error)) { c.held.Session.Release(e.Offset, done) }))
 		delete(c.pending, idOf(e))
 		c.held.Session.Ack(e.Offset)
 	}
@@ -82,18 +83,18 @@ func exactlyOnce(t *testing.T, random *rand.Rand) {
 		switch {
 		case n < 55:
 			site, payload := random.IntN(modelSites), strconv.Itoa(step)
-			must(0, r.publish(site, payload))
+			require.Value(0, r.publish(site, payload))
 			name := message(site, "").Topic
 			retained[name.String()] = payload
 			for _, c := range receivers {
-				if must(topic.ParseFilter(c.filter)).Match(name) {
+				if require.Value(topic.ParseFilter(c.filter)).Match(name) {
 					c.want[name.String()] = append(c.want[name.String()], payload)
 				}
 			}
 			continue
 		case n < 58 && partitions > 1 && partitions < 12: // the connections go on
 			partitions += 1 + random.IntN(2)
-			must(0, r.Repartition(ctx, testOrg, partitions, must(r.layout(ctx, testOrg)).Key))
+			require.Value(0, r.Repartition(ctx, testOrg, partitions, require.Value(r.layout(ctx, testOrg)).Key))
 			continue
 		case n < 90:
 			one.receive(t, r, 1+random.IntN(6), random.IntN(5))
@@ -110,7 +111,7 @@ func exactlyOnce(t *testing.T, random *rand.Rand) {
 			if n == 99 {
 				r = restored(t, r)
 			}
-			must(0, r.Repartition(ctx, testOrg, partitions, key))
+			require.Value(0, r.Repartition(ctx, testOrg, partitions, key))
 		}
 		for _, c := range receivers {
 			c.held = nil
@@ -128,8 +129,8 @@ func exactlyOnce(t *testing.T, random *rand.Rand) {
 		t.Errorf("in the end: %+v", s)
 	}
 	found := map[string]string{} // a wildcard must find all, unlike in BifroMQ 109
-	for m, err := range r.Retained(ctx, testOrg, must(topic.ParseFilter("#"))) {
-		found[must(m, err).Topic.String()] += string(m.Payload)
+	for m, err := range r.Retained(ctx, testOrg, require.Value(topic.ParseFilter("#"))) {
+		found[require.Value(m, err).Topic.String()] += string(m.Payload)
 	}
 	if !maps.Equal(found, retained) {
 		t.Errorf("retained %v, want %v", found, retained)
@@ -140,10 +141,10 @@ func exactlyOnce(t *testing.T, random *rand.Rand) {
 func restored(t *testing.T, r *rig) *rig {
 	to := newRig(t, 2, 7)
 	connect(to, claimOf("replaced"), "#")
-	must(0, to.publish(modelSites, "replaced"))
+	require.Value(0, to.publish(modelSites, "replaced"))
 	s, resume, err := r.Snapshot()
-	must(resume(), err)
-	must(0, to.Import(t.Context(), testOrg, s.Export(t.Context(), testOrg), nothing))
-	must(0, s.Close())
+	require.Value(resume(), err)
+	require.Value(0, to.Import(t.Context(), testOrg, s.Export(t.Context(), testOrg), nothing))
+	require.Value(0, s.Close())
 	return to
 }

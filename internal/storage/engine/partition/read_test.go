@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -37,7 +38,7 @@ func sessionOf(queues ...[]engine.Offset) *session {
 }
 
 func readMerged(t *testing.T, s *session, after engine.Offset) (all []string) {
-	for _, e := range must(s.Read(t.Context(), after, make([]engine.Entry, 0, 10))) {
+	for _, e := range require.Value(s.Read(t.Context(), after, make([]engine.Entry, 0, 10))) {
 		all = append(all, fmt.Sprintf("%s=%d", e.Message.Payload, e.Offset))
 	}
 	return all

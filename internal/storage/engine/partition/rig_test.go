@@ -15,6 +15,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/sharded"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
@@ -25,13 +26,6 @@ import (
 const testOrg auth.OrgID = "o"
 
 const siteKey = "site/{key}/#"
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 // boundSealer does not encrypt, but opens only with the same additional data.
 type boundSealer struct{}
@@ -111,7 +105,7 @@ func newRig(t testing.TB, groups, partitions int) *rig {
 	r := &rig{t: t, fs: vfs.NewCrashableMem(), stores: make([]*embedded.Engine, groups)}
 	r.open()
 	t.Cleanup(r.close)
-	must(0, r.Repartition(t.Context(), testOrg, partitions, siteKey))
+	require.Value(0, r.Repartition(t.Context(), testOrg, partitions, siteKey))
 	return r
 }
 
@@ -119,7 +113,7 @@ func (r *rig) open() {
 	r.below = &faulty{Engine: sharded.New(len(r.stores), func(context.Context, int) (net.Conn, error) { return nil, errCrash })}
 	r.below.steps.Store(math.MaxInt64)
 	for group := range r.stores {
-		r.stores[group] = must(embedded.Open(context.Background(), embedded.Options{
+		r.stores[group] = require.Value(embedded.Open(context.Background(), embedded.Options{
 			Dir: strconv.Itoa(group), FS: r.fs, Log: slog.New(slog.DiscardHandler), ChangePart: r.below.ChangePart,
 			Sealer: func(context.Context, auth.OrgID) (embedded.Sealer, error) { return boundSealer{}, nil },
 		}))
@@ -130,9 +124,9 @@ func (r *rig) open() {
 
 func (r *rig) close() {
 	for _, store := range r.stores {
-		must(0, store.Close())
+		require.Value(0, store.Close())
 	}
-	must(0, r.below.Close())
+	require.Value(0, r.below.Close())
 }
 
 func (r *rig) crash() {
@@ -149,7 +143,7 @@ func await(call func(done func(error))) error {
 }
 
 func message(site int, payload string) *engine.Message {
-	return &engine.Message{Org: testOrg, Topic: must(topic.ParseName(fmt.Sprint("site/", site, "/t"))), Payload: []byte(payload), QoS: 2, Retain: true}
+	return &engine.Message{Org: testOrg, Topic: require.Value(topic.ParseName(fmt.Sprint("site/", site, "/t"))), Payload: []byte(payload), QoS: 2, Retain: true}
 }
 
 func (r *rig) publish(site int, payload string) error {
@@ -157,8 +151,8 @@ func (r *rig) publish(site int, payload string) error {
 }
 
 func (r *rig) stats() engine.Stats {
-	must(0, r.awaitEndings(r.t.Context(), testOrg))
-	return must(r.Stats(r.t.Context(), auth.Principal{Org: testOrg}))
+	require.Value(0, r.awaitEndings(r.t.Context(), testOrg))
+	return require.Value(r.Stats(r.t.Context(), auth.Principal{Org: testOrg}))
 }
 
 type client struct {
@@ -182,16 +176,16 @@ func tryConnect(e engine.Router, k engine.Claim) (*client, error) {
 }
 
 func connect(e engine.Engine, k engine.Claim, filters ...string) *client {
-	c := must(tryConnect(e, k))
+	c := require.Value(tryConnect(e, k))
 	for _, filter := range filters {
-		must(c.Session.Subscribe(context.Background(), []engine.Subscription{{Filter: must(topic.ParseFilter(filter)), QoS: 2}}))
+		require.Value(c.Session.Subscribe(context.Background(), []engine.Subscription{{Filter: require.Value(topic.ParseFilter(filter)), QoS: 2}}))
 	}
 	return c
 }
 
 func (c *client) read(n int) []engine.Entry {
-	must(0, await(func(done func(error)) { c.Session.Forget(0, done) }))
-	entries := must(c.Session.Read(context.Background(), c.after, make([]engine.Entry, 0, n)))
+	require.Value(0, await(func(done func(error)) { c.Session.Forget(0, done) }))
+	entries := require.Value(c.Session.Read(context.Background(), c.after, make([]engine.Entry, 0, n)))
 	if len(entries) > 0 {
 		c.after = entries[len(entries)-1].Offset
 	}

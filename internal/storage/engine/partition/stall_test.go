@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -18,10 +19,10 @@ func TestUnacknowledgedMessagesStallNoOtherPartition(t *testing.T) {
 		for range sent {
 			m := message(1, "busy")
 			m.QoS = qos
-			must(0, await(func(done func(error)) { r.Publish(t.Context(), m, done) }))
+			require.Value(0, await(func(done func(error)) { r.Publish(t.Context(), m, done) }))
 		}
 		got := c.read(2 * sent)
-		must(0, r.publish(2, "other"))
+		require.Value(0, r.publish(2, "other"))
 		got = append(got, c.read(10)...)
 		ids := map[uint16]bool{}
 		for _, e := range got {
@@ -59,16 +60,16 @@ func TestMessageDoesNotOvertakeASubscription(t *testing.T) {
 			subscriber := connect(r, claimOf("subscriber"))
 			subscribed := make(chan error)
 			go func() {
-				subs := []engine.Subscription{{Filter: must(topic.ParseFilter("site/#")), QoS: 2}}
+				subs := []engine.Subscription{{Filter: require.Value(topic.ParseFilter("site/#")), QoS: 2}}
 				_, err := subscriber.Session.Subscribe(t.Context(), subs)
 				subscribed <- err
 			}()
 			synctest.Wait()
 			began, m := time.Now(), message(1, "just after")
 			m.Retain = false
-			must(0, await(func(done func(error)) { publisher.Session.Publish(t.Context(), m, 0, done) }))
+			require.Value(0, await(func(done func(error)) { publisher.Session.Publish(t.Context(), m, 0, done) }))
 			waited := time.Since(began)
-			must(0, <-subscribed)
+			require.Value(0, <-subscribed)
 			if got := len(subscriber.read(5)); got != want || waited > 2*maxGateTime {
 				t.Errorf("with parts that take %v: %d messages after %v, want %d", delay, got, waited, want)
 			}

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -18,7 +19,7 @@ func consumerClaim() engine.Claim {
 
 // consume claims a consumer's session in one partition, under the present layout.
 func (r *rig) consume(partition int) *client {
-	layout := must(r.layout(r.t.Context(), testOrg))
+	layout := require.Value(r.layout(r.t.Context(), testOrg))
 	return connect(View[engine.Engine](r.Engine, layout, partition), consumerClaim(), "site/#")
 }
 
@@ -26,9 +27,9 @@ func (r *rig) consume(partition int) *client {
 func TestLostConsumerKeepsNextOneWaiting(t *testing.T) {
 	r, ctx := newRig(t, 1, 1), t.Context()
 	r.consume(0)
-	must(0, r.Repartition(ctx, testOrg, 2, siteKey))
+	require.Value(0, r.Repartition(ctx, testOrg, 2, siteKey))
 	lost := r.consume(1)
-	must(0, r.Repartition(ctx, testOrg, 4, siteKey))
+	require.Value(0, r.Repartition(ctx, testOrg, 4, siteKey))
 	if _, err := lost.Session.Read(ctx, 0, make([]engine.Entry, 0, 1)); !errors.Is(err, engine.ErrLost) {
 		t.Errorf("reading a lost session: %v", err)
 	}
@@ -42,7 +43,7 @@ func TestGrowthWaitsForRequeue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, ctx, id := newRig(t, 1, 2), t.Context(), consumerClaim().ID
 		r.consume(0)
-		must(0, r.MarkUnsaved(ctx, id, time.Now()))
+		require.Value(0, r.MarkUnsaved(ctx, id, time.Now()))
 		paused := make(chan struct{}, engine.MaxPartitions)
 		r.below.beforePause = func() { paused <- struct{}{} }
 		grown := make(chan error)
@@ -52,9 +53,9 @@ func TestGrowthWaitsForRequeue(t *testing.T) {
 		time.Sleep(time.Second / 2)
 		buffered := *message(0, "buffered")
 		buffered.Received = time.Now().UnixMilli()
-		must(0, r.Requeue(ctx, id, []engine.Message{buffered}))
-		must(0, r.MarkUnsaved(ctx, id, time.Time{}))
-		must(0, <-grown)
+		require.Value(0, r.Requeue(ctx, id, []engine.Message{buffered}))
+		require.Value(0, r.MarkUnsaved(ctx, id, time.Time{}))
+		require.Value(0, <-grown)
 		if marks := r.consume(0).Part.Marks; len(marks) != 1 || marks[0].Last != 1 {
 			t.Errorf("the marks %+v leave the message out", marks)
 		}

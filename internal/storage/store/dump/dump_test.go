@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/sqlite"
 )
@@ -12,14 +13,10 @@ import (
 // A migration must not add a table that a restore cannot load part by part.
 func TestTablesCanBeRestored(t *testing.T) {
 	db, err := sqlite.Open(t.Context(), filepath.Join(t.TempDir(), "db"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	defer db.Close()
 	schema, err := ReadSchema(t.Context(), db)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	earlier := map[string]*table{}
 	for _, x := range schema {
 		if len(x.key) == 0 || slices.ContainsFunc(x.types, func(s string) bool {
@@ -41,20 +38,14 @@ func TestTablesCanBeRestored(t *testing.T) {
 func TestLetterWithoutPersonIsRestored(t *testing.T) {
 	ctx := store.ForAll(t.Context())
 	db, err := sqlite.Open(ctx, filepath.Join(t.TempDir(), "db"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	defer db.Close()
 	schema, err := ReadSchema(ctx, db)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	// id, org, person, kind, address, body, state, attempts, next_at, until_at, last_error, created_at, ended_at
 	zero := int64(0)
 	row, err := appendRow(nil, []any{"1", nil, "", "invitation", "ann@example.com", []byte("body"), "waiting", zero, zero, zero, "", zero, zero})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	var counts map[string]int64
 	err = db.Update(ctx, func(tx *store.Tx) (err error) {
 		if err := schema.Inserter(ctx, tx)([]byte("letter"), row); err != nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/sqlite"
 )
@@ -13,9 +14,7 @@ import (
 func TestSQLiteEncodesRowsAsTheProgramDoes(t *testing.T) {
 	ctx := t.Context()
 	db, err := sqlite.Open(ctx, filepath.Join(t.TempDir(), "db"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	defer db.Close()
 	schema := Schema{{name: "t", columns: []string{"id", "a", "b", "c"}, key: []string{"id"}}}
 	const fill = `CREATE TABLE t (id BIGINT, a TEXT, b BYTEA, c BOOLEAN);

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/postgres"
@@ -16,16 +17,10 @@ import (
 func TestReplication(t *testing.T) {
 	primary, replica := pgtest.StartPair(t)
 	ctx := t.Context()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	c := pgtest.Hosts(&pgtest.Server{Dir: t.TempDir()}, replica, primary, primary) // one is down, and one is named twice
 	c.Leads = func() bool { return true }
 	db, err := postgres.Open(ctx, c)
-	must(err)
+	require.OK(t, err)
 	defer db.Close()
 
 	// A deposed leader that wakes up leaves its successor's connections alone.
@@ -43,12 +38,12 @@ func TestReplication(t *testing.T) {
 	}
 
 	servers, err := postgres.FindServers(ctx, c)
-	must(err)
+	require.OK(t, err)
 	defer servers.Close()
 	if !servers.Writable.Led || servers.Replica.Led || servers.Failures == nil {
 		t.Errorf("found %+v", servers)
 	}
-	must(servers.AwaitReplica(ctx))
+	require.OK(t, servers.AwaitReplica(ctx))
 	err = servers.Writable.Update(store.ForAll(ctx), func(tx *store.Tx) error { return store.Exec(ctx, tx, `DELETE FROM data_key`) })
 	if err == nil {
 		t.Error("a Server has written")
@@ -56,12 +51,12 @@ func TestReplication(t *testing.T) {
 
 	// The replica's time stands still while nothing is written (bucardo/check_postgres#121).
 	idle := time.Now().Truncate(time.Microsecond)
-	must(db.Heartbeat(ctx))
+	require.OK(t, db.Heartbeat(ctx))
 	waiting, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for replayed := (time.Time{}); replayed.Before(idle); time.Sleep(20 * time.Millisecond) {
 		replayed, err = servers.Replica.Replayed(waiting)
-		must(err)
+		require.OK(t, err)
 	}
 
 	// A replica that has replayed all that it has received looks current (EnterpriseDB/repmgr#519).

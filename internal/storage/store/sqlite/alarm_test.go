@@ -7,30 +7,25 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/migrations"
 )
 
 // An alarm that stands during the upgrade is linked to its alert, and only to that one.
 func TestAlertsGetTheirAlarms(t *testing.T) {
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	before := fstest.MapFS{}
 	names, err := fs.Glob(migrations.Files(), "*.sql")
-	check(err)
+	require.OK(t, err)
 	for _, name := range names[:slices.Index(names, "0250_alarm_notices.sql")] {
 		text, err := fs.ReadFile(migrations.Files(), name)
-		check(err)
+		require.OK(t, err)
 		before[name] = &fstest.MapFile{Data: text}
 	}
 	ctx, path := store.ForAll(t.Context()), filepath.Join(t.TempDir(), "keepmq.db")
 	db, err := open(ctx, path, before)
-	check(err)
-	check(db.Update(ctx, func(tx *store.Tx) error {
+	require.OK(t, err)
+	require.OK(t, db.Update(ctx, func(tx *store.Tx) error {
 		for _, q := range []string{
 			`INSERT INTO org (id, name, profile, created_at) VALUES ('ours00', '', 'iot-2', 1)`,
 			`INSERT INTO alarm (org, id, rule, source, severity, summary, state, raised_at, cleared_at, reading_at) VALUES
@@ -45,9 +40,9 @@ func TestAlertsGetTheirAlarms(t *testing.T) {
 		}
 		return nil
 	}))
-	check(db.Close())
+	require.OK(t, db.Close())
 	var got []string
-	check(newDB(t, path).View(ctx, func(tx *store.Tx) error {
+	require.OK(t, newDB(t, path).View(ctx, func(tx *store.Tx) error {
 		got, err = store.Column[string](ctx, tx, `SELECT alarm FROM alert ORDER BY id`)
 		return err
 	}))

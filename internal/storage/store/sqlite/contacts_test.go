@@ -6,15 +6,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 func TestMigrationToContacts(t *testing.T) {
 	ctx, path := store.ForAll(t.Context()), filepath.Join(t.TempDir(), "keepmq.db")
 	old, err := OpenAt(ctx, path, 610)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	const rows = `INSERT INTO org (id, name, profile, created_at) VALUES ('o', 'o', 'iot-2', 1);
 		INSERT INTO person (id, name, admin, created_at) VALUES ('ann', '', FALSE, 1), ('bob', '', FALSE, 1);
 		INSERT INTO alert_choice VALUES ('o', 'ann', 'high', 'now', 5), ('o', 'bob', 'low', 'daily', 7);
@@ -23,13 +22,9 @@ func TestMigrationToContacts(t *testing.T) {
 			VALUES ('o', '1', 'person', 'ann', 'a', '', 'waiting', 0, 1, 1);
 		INSERT INTO alarm_storm VALUES ('o', 'Warm', 'medium', '', 'a', 30, 25, 1, 1)`
 	err = old.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, rows) })
-	if err := errors.Join(err, old.Close()); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, errors.Join(err, old.Close()))
 	db, err := Open(ctx, path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	defer db.Close()
 	for query, want := range map[string]string{
 		`SELECT concat_ws(' ', id, person, origin, gets, severity, digest_at) FROM contact ORDER BY id`: "ann ann subscription all high 0, " +

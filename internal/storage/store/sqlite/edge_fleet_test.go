@@ -7,29 +7,24 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/migrations"
 )
 
 // The phases of an edge fleet go by its counts, so an upgrade must count the devices that it has already.
 func TestUpgradeCountsTheDevicesOfEdgeFleets(t *testing.T) {
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	before := fstest.MapFS{}
 	names, err := fs.Glob(migrations.Files(), "*.sql")
-	check(err)
+	require.OK(t, err)
 	for _, name := range names[:slices.Index(names, "0485_large_edge_fleets.sql")] {
 		text, err := fs.ReadFile(migrations.Files(), name)
-		check(err)
+		require.OK(t, err)
 		before[name] = &fstest.MapFile{Data: text}
 	}
 	ctx, path := store.ForAll(t.Context()), filepath.Join(t.TempDir(), "keepmq.db")
 	db, err := open(ctx, path, before)
-	check(err)
+	require.OK(t, err)
 	for _, q := range []string{
 		`INSERT INTO org (id, name, profile, created_at) VALUES ('ours00', '', 'iot-2', 1)`,
 		`INSERT INTO device_type (org, id, class, description, created_at) VALUES ('ours00', 't', 'Device', '', 1)`,
@@ -41,12 +36,12 @@ func TestUpgradeCountsTheDevicesOfEdgeFleets(t *testing.T) {
 			SELECT 'ours00', 'f', 't', column1, column2, column3, TRUE, '', '', '', 1
 			FROM (VALUES ('a', 'failed', FALSE), ('b', 'waiting', FALSE), ('c', 'waiting', FALSE), ('d', 'waiting', TRUE))`,
 	} {
-		check(db.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, q) }))
+		require.OK(t, db.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, q) }))
 	}
-	check(db.Close())
+	require.OK(t, db.Close())
 	const counts = `SELECT total || ' ' || state FROM edge_fleet_count WHERE fleet = 'f' AND phased ORDER BY state, stale`
 	got, err := store.Column[string](ctx, newDB(t, path), counts)
-	check(err)
+	require.OK(t, err)
 	if !slices.Equal(got, []string{"1 failed", "2 waiting", "1 waiting"}) {
 		t.Errorf("the counts are %q", got)
 	}

@@ -6,15 +6,14 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 func TestMigrationOfInvitationsAndEnrolments(t *testing.T) {
 	ctx, path := store.ForAll(t.Context()), filepath.Join(t.TempDir(), "keepmq.db")
 	old, err := OpenAt(ctx, path, 560)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	const rows = `INSERT INTO org (id, name, profile, created_at) VALUES ('o', 'o', 'iot-2', 1);
 		INSERT INTO device_type (org, id, class, description, created_at) VALUES ('o', 'hub', 'Gateway', '', 1);
 		INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at) VALUES ('o', 'hub', 'h', 'u', 'Gateway', x'00', 1, 1);
@@ -27,13 +26,9 @@ func TestMigrationOfInvitationsAndEnrolments(t *testing.T) {
 			('newer group', 'a a-b', ''), ('no group', 'A', ''), ('no gateway', 'gw_def_res_grp:o:hub:x', ''),
 			('newer team', '', 'new old'), ('no team', 'a', 'gone'))`
 	err = old.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, rows) })
-	if err := errors.Join(err, old.Close()); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, errors.Join(err, old.Close()))
 	db, err := Open(ctx, path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	defer db.Close()
 	left, err := store.Column[string](ctx, db, `SELECT id FROM invitation ORDER BY id`)
 	if err != nil || !slices.Equal(left, []string{"kept 1", "kept 2", "kept 3"}) {

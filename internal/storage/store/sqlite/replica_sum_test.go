@@ -5,26 +5,21 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 func TestHashRowsSeesValuesButNotTheirOrder(t *testing.T) {
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	digest := func(rows string) string {
 		db, err := OpenReplica(t.Context(), filepath.Join(t.TempDir(), "db"))
-		check(err)
+		require.OK(t, err)
 		defer db.Close()
-		check(db.Update(t.Context(), func(tx *store.Tx) error {
+		require.OK(t, db.Update(t.Context(), func(tx *store.Tx) error {
 			_, err := tx.ExecContext(t.Context(), `CREATE TABLE goose_db_version AS SELECT random(); CREATE TABLE pair (a, b); INSERT INTO pair VALUES `+rows)
 			return err
 		}))
 		h := sha256.New()
-		check(db.HashRows(t.Context(), h, func(uint64) error { return nil }))
+		require.OK(t, db.HashRows(t.Context(), h, func(uint64) error { return nil }))
 		return string(h.Sum(nil))
 	}
 	want := digest(`('ab', ''), (1, 0.1)`)

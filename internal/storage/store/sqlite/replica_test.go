@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/storetest"
 )
@@ -22,17 +23,13 @@ func newPair(t *testing.T) *pair {
 	t.Helper()
 	check := func(db *DB, err error) *DB {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		t.Cleanup(func() { db.Close() })
 		return db
 	}
 	path := olderFile(t)
 	old := check(OpenAt(t.Context(), path, Version()-1))
-	if err := errors.Join(old.CopyTo(path+"1"), old.CopyTo(path+"2")); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, errors.Join(old.CopyTo(path+"1"), old.CopyTo(path+"2")))
 	p := &pair{leader: check(OpenReplica(t.Context(), path+"1")), follower: check(OpenReplica(t.Context(), path+"2"))}
 	return p.lead(t)
 }
@@ -46,9 +43,7 @@ func (p *pair) lead(t *testing.T) *pair {
 		p.index++
 		return errors.Join(p.follower.Replay(p.index, change), p.follower.Replay(p.index, change), commit(p.index))
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	return p
 }
 

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/pressly/goose/v3"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 var writeSnapshot = flag.Bool("write-snapshot", false, "write snapshot.sql from the steps")
@@ -19,13 +21,9 @@ func openThrough(t *testing.T, versions ...int64) (text string) {
 	path := filepath.Join(t.TempDir(), "keepmq.db")
 	for _, version := range versions {
 		db, err := OpenAt(t.Context(), path, version)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		text = dumpDatabase(t, db)
-		if err := db.Close(); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, db.Close())
 	}
 	return text
 }
@@ -51,20 +49,14 @@ func dumpDatabase(t *testing.T, db *DB) string {
 func queryTexts(t *testing.T, db *DB, query string) (texts []string) {
 	t.Helper()
 	rows, err := db.read.QueryContext(t.Context(), query)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	defer rows.Close()
 	for rows.Next() {
 		var text string
-		if err := rows.Scan(&text); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, rows.Scan(&text))
 		texts = append(texts, text)
 	}
-	if err := rows.Err(); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, rows.Err())
 	return texts
 }
 
@@ -72,9 +64,7 @@ func queryTexts(t *testing.T, db *DB, query string) (texts []string) {
 func TestSnapshot(t *testing.T) {
 	stepwise := openThrough(t, 1, snapshotStep)
 	if *writeSnapshot {
-		if err := os.WriteFile("snapshot.sql", []byte(stepwise), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, os.WriteFile("snapshot.sql", []byte(stepwise), 0o644))
 		return
 	}
 	if snapshot != stepwise {

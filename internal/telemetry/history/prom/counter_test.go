@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
@@ -19,11 +20,9 @@ func TestAnAveragedCounterHasAWarning(t *testing.T) {
 		readings = append(readings, after(1, "kwh", i*hour, float64(i)), after(1, "celsius", i*hour, 20))
 	}
 	org := f.org(readings...)
-	must(f.registry.Devices.CreateDeviceType(t.Context(), root, records.DeviceType{Org: org.Org(), ID: "pump"}))
+	require.Value(f.registry.Devices.CreateDeviceType(t.Context(), root, records.DeviceType{Org: org.Org(), ID: "pump"}))
 	counter := map[string]history.Display{"kwh": {Meaning: &meanings.Meaning{Kind: meanings.KindCounter}}}
-	if err := f.history.SetTypeDisplays(t.Context(), root, org.Org(), "pump", counter); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, f.history.SetTypeDisplays(t.Context(), root, org.Org(), "pump", counter))
 	for query, want := range map[string]bool{
 		"kwh": true, "kwh - kwh offset 1d": true, "sum(kwh)": true,
 		"celsius": false, "max(kwh)": false, "increase(kwh[1d])": false, "last_over_time(kwh[1d])": false, `kwh{aggregate="avg"}`: false,

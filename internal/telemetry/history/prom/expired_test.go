@@ -23,6 +23,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
@@ -46,9 +47,7 @@ var resolutions = []struct {
 }
 
 func (f *fixture) expire(org *history.Reader, keep tsdb.Retention) {
-	if err := f.history.Store.Expire(f.t.Context(), org.Org(), keep, time.Unix(now, 0)); err != nil {
-		f.t.Fatal(err)
-	}
+	require.OK(f.t, f.history.Store.Expire(f.t.Context(), org.Org(), keep, time.Unix(now, 0)))
 }
 
 // after returns a reading some seconds after midnight.
@@ -83,7 +82,7 @@ func samplesOf(t *testing.T, body string) (map[string]float64, []string) {
 	all := map[string]float64{}
 	for _, one := range answer.Data.Result {
 		for _, sample := range one.Values {
-			all[fmt.Sprintf("%s at %.0f", one.Metric.Device, must(sample[0].Float64())-midnight)] = must(sample[1].Float64())
+			all[fmt.Sprintf("%s at %.0f", one.Metric.Device, require.Value(sample[0].Float64())-midnight)] = require.Value(sample[1].Float64())
 		}
 	}
 	return all, answer.Warnings
@@ -140,9 +139,7 @@ func startPrometheus(t *testing.T, readings []tsdb.Reading) func(url.Values) str
 		metrics = fmt.Appendf(metrics, "%s{device=%q} %v %.1f\n", r.Channel, device, r.Value, float64(r.Time)/1000)
 	}
 	for name, content := range map[string][]byte{"metrics": append(metrics, "# EOF\n"...), "prometheus.yml": nil} {
-		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, os.WriteFile(filepath.Join(dir, name), content, 0o600))
 	}
 	fill := exec.Command(testtool.Path(t, "promtool"), "tsdb", "create-blocks-from", "--max-block-duration=200h", "openmetrics", "metrics", "data")
 	fill.Dir = dir
@@ -152,10 +149,8 @@ func startPrometheus(t *testing.T, readings []tsdb.Reading) func(url.Values) str
 	server := exec.CommandContext(t.Context(), testtool.Path(t, "prometheus"),
 		"--config.file=prometheus.yml", "--storage.tsdb.path=data", "--web.listen-address=127.0.0.1:0")
 	server.Dir = dir
-	log := bufio.NewScanner(must(server.StderrPipe()))
-	if err := server.Start(); err != nil {
-		t.Fatal(err)
-	}
+	log := bufio.NewScanner(require.Value(server.StderrPipe()))
+	require.OK(t, server.Start())
 	t.Cleanup(func() { _ = server.Wait() }) // the context has killed it
 	listening := regexp.MustCompile(`127\.0\.0\.1:[1-9]\d*`)
 	address, ready := "", false
@@ -168,11 +163,9 @@ func startPrometheus(t *testing.T, readings []tsdb.Reading) func(url.Values) str
 	}
 	return func(form url.Values) string {
 		answer, err := http.PostForm("http://"+address+"/api/v1/query_range", form)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		defer func() { _ = answer.Body.Close() }()
-		return string(must(io.ReadAll(answer.Body)))
+		return string(require.Value(io.ReadAll(answer.Body)))
 	}
 }
 

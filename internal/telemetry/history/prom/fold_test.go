@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
@@ -39,7 +40,7 @@ func valuesByLabels(t *testing.T, body string) map[string]float64 {
 	for _, r := range answer.Data.Result {
 		for _, v := range append(r.Values, r.Value) {
 			if v != nil {
-				all[fmt.Sprint(r.Metric, v[0])] = must(strconv.ParseFloat(v[1].(string), 64))
+				all[fmt.Sprint(r.Metric, v[0])] = require.Value(strconv.ParseFloat(v[1].(string), 64))
 			}
 		}
 	}
@@ -73,10 +74,8 @@ func TestFoldsAgreeWithTheEngine(t *testing.T) {
 		return all
 	}
 	org := f.org(some()...)
-	if err := f.history.Store.Flush(t.Context(), org.Org()); err != nil {
-		t.Fatal(err)
-	}
-	must(f.history.Store.Append(t.Context(), org.Org(), some(), nil))
+	require.OK(t, f.history.Store.Flush(t.Context(), org.Org()))
+	require.Value(f.history.Store.Append(t.Context(), org.Org(), some(), nil))
 
 	distinct := []string{`kw`, `a_b offset 7m`, `kw offset -3m`, `{type=~"t[01]"}`, `last_over_time(kw[1h])`, `sum_over_time(kw[17m])`,
 		`rate(kw[20m])`, `increase(a_b[1h] offset 1m)`, `-kw * 2 + time()`, `(kw > 50)`, `kw{step="10m", aggregate="max"}`,
@@ -137,7 +136,7 @@ func (walkless) Latest(context.Context, auth.OrgID, string, func([]tsdb.Latest) 
 func TestOneDeviceIsLookedUp(t *testing.T) {
 	f, ctx := start(t), t.Context()
 	org := f.org(fleet(3, 1)...)
-	must(f.registry.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: org.Org(), ID: "pump"}))
+	require.Value(f.registry.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: org.Org(), ID: "pump"}))
 	f.history.Store = walkless{f.history.Store}
 	for _, matchers := range []string{`device="hall2-2"`, `device="hall2-2", type="pump"`, `device=~"hall0-0|hall2-2"`} {
 		if got := f.ask(org, instant("sum(state{"+matchers+"})")); !strings.Contains(got, `"2"]`) {
@@ -155,20 +154,18 @@ func BenchmarkFleet(b *testing.B) {
 			for i := range size.devices * size.rounds {
 				batch = append(batch, reading(i%size.devices, "kw", 900*(size.rounds-1-i/size.devices), float64(i%997)))
 				if len(batch) == 10_000 {
-					must(f.history.Store.Append(b.Context(), org.Org(), batch, nil))
+					require.Value(f.history.Store.Append(b.Context(), org.Org(), batch, nil))
 					batch = batch[:0]
 				}
 			}
-			if err := f.history.Store.Flush(b.Context(), org.Org()); err != nil {
-				b.Fatal(err)
-			}
+			require.OK(b, f.history.Store.Flush(b.Context(), org.Org()))
 			day := ranged(`sum(avg_over_time(kw[1h]))`, 23*60)
 			day.Set("step", "1h")
 			for _, form := range []url.Values{instant(`sum(kw)`), instant(`sum(last_over_time(kw[1h]))`), instant(`topk(10, kw)`),
 				instant(`count(kw > 5)`), instant(`sum(sum_over_time(kw[1d]))`), day} {
 				b.Run(form.Get("query"), func(b *testing.B) {
 					for b.Loop() {
-						must(f.run(b.Context(), request{org, pathOf(form), form}, largeBudget))
+						require.Value(f.run(b.Context(), request{org, pathOf(form), form}, largeBudget))
 					}
 				})
 			}

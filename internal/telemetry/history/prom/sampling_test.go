@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -52,8 +53,8 @@ func (f *fixture) draw(from *history.Reader, form url.Values) (times, values []f
 			one.Values = [][2]json.Number{one.Value}
 		}
 		for _, sample := range one.Values {
-			times = append(times, must(sample[0].Float64()))
-			values = append(values, must(sample[1].Float64()))
+			times = append(times, require.Value(sample[0].Float64()))
+			values = append(values, require.Value(sample[1].Float64()))
 		}
 	}
 	return times, values
@@ -128,9 +129,7 @@ func TestExpiredReadingsStayInTheirWindow(t *testing.T) {
 	f := start(t)
 	org := f.org(reading(1, "wh", 10*day+300, 1), reading(1, "wh", 10*day-7, 2))
 	for _, minutes := range []int64{20, 1} { // minutes are left, then hours
-		if err := f.history.Store.Expire(t.Context(), org.Org(), tsdb.Retention{Raw: 1, Minutes: minutes, Hours: 20, Days: 20}, time.Unix(now, 0)); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, f.history.Store.Expire(t.Context(), org.Org(), tsdb.Retention{Raw: 1, Minutes: minutes, Hours: 20, Days: 20}, time.Unix(now, 0)))
 		if _, got := f.draw(org, instant("last_over_time(wh[1h] offset 10d)")); !slices.Equal(got, []float64{1}) {
 			t.Errorf("with minutes for %d days: %v", minutes, got)
 		}
@@ -172,13 +171,11 @@ func TestYearOfAFastChannelInBulk(t *testing.T) {
 		}
 		batch = append(batch, reading(1, "celsius", ago, max(20, peaks[ago])), reading(1, "kwh", ago, float64(366*day-ago)))
 		if len(batch) >= 50_000 || ago == 0 {
-			must(f.history.Store.Append(t.Context(), org.Org(), batch, nil))
+			require.Value(f.history.Store.Append(t.Context(), org.Org(), batch, nil))
 			batch = batch[:0]
 		}
 	}
-	if err := f.history.Store.Expire(t.Context(), org.Org(), tsdb.Retention{Raw: 20, Minutes: 200, Hours: 400, Days: 400}, time.Unix(now, 0)); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, f.history.Store.Expire(t.Context(), org.Org(), tsdb.Retention{Raw: 20, Minutes: 200, Hours: 400, Days: 400}, time.Unix(now, 0)))
 	for viewer, offset := range viewers {
 		if _, got := f.draw(org, panel("celsius", 365*day, 6*hour, offset)); len(got) != 365*4+1 || slices.Min(got) != 20 {
 			t.Errorf("from %s, the year has %d points", viewer, len(got))

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/registry"
@@ -37,20 +38,12 @@ type fixture struct {
 	orgs     int
 }
 
-// must returns v. An error panics, which fails the test with the caller's line in the trace.
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 func start(t testing.TB) *fixture {
 	base := registrytest.New(t)
 	log := base.Log
 	r := base.Registry
 	sealer := func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return base.Ring.Sealer(ctx, org) }
-	store := must(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: sealer}))
+	store := require.Value(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: sealer}))
 	t.Cleanup(func() { store.Close() })
 	service := history.New(history.Config{DB: base.DB, Access: r.Access, Devices: r.Devices, Store: store, Log: log})
 	return &fixture{API: New(), t: t, registry: r, history: service, store: store}
@@ -61,9 +54,9 @@ func (f *fixture) org(readings ...tsdb.Reading) *history.Reader {
 	ctx := f.t.Context()
 	f.orgs++
 	id := auth.OrgID(fmt.Sprintf("org%03d", f.orgs))
-	must(f.registry.Orgs.CreateOrg(ctx, root, records.Org{ID: id, Profile: records.ProfileIoT2}))
-	must(f.history.Store.Append(ctx, id, readings, nil))
-	return must(f.history.Reader(ctx, root, id))
+	require.Value(f.registry.Orgs.CreateOrg(ctx, root, records.Org{ID: id, Profile: records.ProfileIoT2}))
+	require.Value(f.history.Store.Append(ctx, id, readings, nil))
+	return require.Value(f.history.Reader(ctx, root, id))
 }
 
 // reading returns a value that pump number device reported some seconds before now.

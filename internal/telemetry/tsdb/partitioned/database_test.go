@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -24,11 +25,11 @@ func TestLimitsHoldForAllPartitionsTogether(t *testing.T) {
 		if n := count(add(t, r, fleet(100, 2+at)), tsdb.NoChannel); n != 70 {
 			t.Fatalf("%d channels were refused, want 70", n)
 		}
-		check(t, r.Delete(t.Context(), testOrg, nameOf(int(at))))
+		require.OK(t, r.Delete(t.Context(), testOrg, nameOf(int(at))))
 	}
 	add(t, r, fleet(100, 4))
 	used, err := r.Bytes(t.Context(), testOrg)
-	check(t, err)
+	require.OK(t, err)
 	r.limit.Bytes = used + 50
 	r.electControl()
 	for i, want := range []int{10, 0} {
@@ -44,7 +45,7 @@ func TestDeposedControlCannotWrite(t *testing.T) {
 	add(t, r, fleet(1, 1))
 	deposed := r.links()[0]
 	conn, err := deposed.connect(ctx) // it freezes after checking that it leads
-	check(t, err)
+	require.OK(t, err)
 	r.electControl()
 	add(t, r, fleet(1, 2))
 	if _, err := callClear.Call(ctx, conn, request{Org: testOrg}); err == nil {
@@ -84,7 +85,7 @@ func TestDeposedPartitionGivesNoAnswer(t *testing.T) {
 	for i := range 30 {
 		if source := nameOf(i).Source; r.linkOf(source).index != away {
 			_, err := r.Names(ctx, testOrg, source)
-			check(t, err)
+			require.OK(t, err)
 		}
 	}
 }
@@ -102,7 +103,7 @@ func TestQueriesGoOnAfterAnElection(t *testing.T) {
 		readings[i].Text = fmt.Sprintf("%1000d", i)
 	}
 	add(t, r, readings)
-	check(t, r.Flush(ctx, testOrg))
+	require.OK(t, r.Flush(ctx, testOrg))
 	var seen map[string]int
 	note := func(points []tsdb.Point) error {
 		for _, p := range points {
@@ -129,7 +130,7 @@ func TestQueriesGoOnAfterAnElection(t *testing.T) {
 		1 + later:       func() error { return tsdb.ScanOf(ctx, r, testOrg, []tsdb.Name{nameOf(0)}, tsdb.Range{To: day}, series) },
 	} {
 		seen = map[string]int{}
-		check(t, query())
+		require.OK(t, query())
 		if len(seen) != want {
 			t.Errorf("%d readings, want %d", len(seen), want)
 		}
@@ -149,10 +150,10 @@ func TestMoveBesideRecording(t *testing.T) {
 		compare(t, answers(t, r), answers(t, plain))
 		var err error
 		left, err = r.old.Has(testOrg)
-		check(t, err)
+		require.OK(t, err)
 	}
 	compare(t, answers(t, r), answers(t, plain))
-	check(t, r.Drop(testOrg))
+	require.OK(t, r.Drop(testOrg))
 	if orgs, err := r.Orgs(); len(orgs) > 0 || err != nil {
 		t.Errorf("after Drop: %v, %v", orgs, err)
 	}
@@ -165,19 +166,19 @@ func TestBackupWithRunsAndLostRecords(t *testing.T) {
 	ctx, r := t.Context(), newRig(t, newRing(t), partitions, 0)
 	readings := slices.DeleteFunc(fleet(36_000, 1), func(x tsdb.Reading) bool { return tsdb.PartitionOf(x.Source, partitions) > 1 })
 	for range 3 {
-		check(t, r.Flush(ctx, testOrg))
+		require.OK(t, r.Flush(ctx, testOrg))
 		add(t, r, readings)
 		for i := range readings {
 			readings[i].Time++
 		}
 	}
 	s, err := r.Snapshot()
-	check(t, err)
-	defer func() { check(t, s.Close()) }()
+	require.OK(t, err)
+	defer func() { require.OK(t, s.Close()) }()
 	sealer, err := r.ring.Sealer(ctx, testOrg)
-	check(t, err)
+	require.OK(t, err)
 	salvage := tsdb.NewSalvage(testOrg, sealer)
-	check(t, salvage.ReadOutline(tsdb.NewOutliner(testOrg, sealer, func() {}).Outline(s.Export(testOrg))))
+	require.OK(t, salvage.ReadOutline(tsdb.NewOutliner(testOrg, sealer, func() {}).Outline(s.Export(testOrg))))
 	damaged := func(add func(key, value []byte) error) error {
 		n := 0
 		return s.Export(testOrg)(func(key, value []byte) error {
@@ -189,14 +190,14 @@ func TestBackupWithRunsAndLostRecords(t *testing.T) {
 		})
 	}
 	other := newRig(t, r.ring, 3, 0)
-	check(t, other.Import(ctx, testOrg, salvage.Filter(damaged)))
+	require.OK(t, other.Import(ctx, testOrg, salvage.Filter(damaged)))
 	if n := countPoints(t, other); n != 3*len(readings) || len(salvage.Loss().Channels) > 0 {
 		t.Errorf("%d readings, want %d; lost: %v", n, 3*len(readings), salvage.Loss())
 	}
 }
 
 func countPoints(t testing.TB, db tsdb.Database) (n int) {
-	check(t, db.Scan(t.Context(), testOrg, tsdb.Range{Channel: "kw", To: day}, func(_ tsdb.Name, points []tsdb.Point) error {
+	require.OK(t, db.Scan(t.Context(), testOrg, tsdb.Range{Channel: "kw", To: day}, func(_ tsdb.Name, points []tsdb.Point) error {
 		n += len(points)
 		return nil
 	}))
@@ -228,7 +229,7 @@ func BenchmarkFleet(b *testing.B) {
 			})
 		}
 		run("scan", func() { countPoints(b, db) })
-		run("latest", func() { check(b, db.Latest(b.Context(), testOrg, "kw", func([]tsdb.Latest) error { return nil })) })
+		run("latest", func() { require.OK(b, db.Latest(b.Context(), testOrg, "kw", func([]tsdb.Latest) error { return nil })) })
 		run("append", func() { report(db) })
 	}
 	b.Run("restore", func(b *testing.B) {

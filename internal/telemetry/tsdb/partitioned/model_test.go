@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -63,14 +64,14 @@ func (m *model) step() {
 	m.tryToMove()
 	switch m.random.IntN(14) {
 	case 0:
-		check(m.t, m.plain.Flush(ctx, testOrg))
+		require.OK(m.t, m.plain.Flush(ctx, testOrg))
 		m.untilDone(func() error { return m.Flush(ctx, testOrg) })
 	case 1:
 		name := m.event()[0].Name
 		if m.random.IntN(2) == 0 {
 			name.Channel = ""
 		}
-		check(m.t, m.plain.Delete(ctx, testOrg, name))
+		require.OK(m.t, m.plain.Delete(ctx, testOrg, name))
 		m.untilDone(func() error { return m.Delete(ctx, testOrg, name) })
 		other := m.event()[0]
 		correction := tsdb.Correction{Name: other.Name, Periods: []tsdb.Span{{From: other.Time, To: math.MaxInt64}}}
@@ -78,18 +79,18 @@ func (m *model) step() {
 			correction.Conversion = tsdb.Conversion{Factor: 2, Stamp: m.random.Int64N(100) + 1}
 		}
 		_, err := m.plain.Correct(ctx, testOrg, correction)
-		check(m.t, err)
+		require.OK(m.t, err)
 		m.untilDone(func() error {
 			_, err := m.Correct(ctx, testOrg, correction)
 			return err
 		})
 	case 2:
 		cursor, err := m.old.Cursor(testOrg)
-		check(m.t, err)
+		require.OK(m.t, err)
 		keep, now := tsdb.Retention{Raw: 1, Minutes: 2, Hours: 4, Days: 8}, time.UnixMilli(m.now)
-		check(m.t, m.plain.Flush(ctx, testOrg)) // which is all that happens during a move
+		require.OK(m.t, m.plain.Flush(ctx, testOrg)) // which is all that happens during a move
 		if cursor == tsdb.NotBegun || cursor == tsdb.AllCopied {
-			check(m.t, m.plain.Expire(ctx, testOrg, keep, now))
+			require.OK(m.t, m.plain.Expire(ctx, testOrg, keep, now))
 		}
 		m.untilDone(func() error { return m.Expire(ctx, testOrg, keep, now) })
 	case 3:
@@ -187,7 +188,7 @@ func (m *model) backUp() {
 	for done := false; !done; {
 		var err error
 		done, err = m.record(single)
-		check(m.t, err)
+		require.OK(m.t, err)
 	}
 	m.compare(single)
 	other := newRig(m.t, m.ring, 1+m.random.IntN(5), m.shipment)
@@ -235,7 +236,7 @@ func (m *model) disturbed(fn func() error) bool {
 	g.next.Store(nil)
 	m.control.next.Store(nil)
 	if errs.CodeOf(err) != errs.Conflict {
-		check(m.t, err)
+		require.OK(m.t, err)
 	}
 	if err != nil && m.random.IntN(2) == 0 {
 		m.electControl()
@@ -275,14 +276,14 @@ func answers(t testing.TB, db tsdb.Database) map[string]any {
 		return nil
 	}
 	names, err := db.Names(ctx, testOrg, "")
-	check(t, err)
+	require.OK(t, err)
 	all["channels"], err = db.Channels(ctx, testOrg)
-	check(t, err)
+	require.OK(t, err)
 	all["channel names"], err = db.ChannelNames(ctx, testOrg)
-	check(t, err)
+	require.OK(t, err)
 	all["names"], err = db.Names(ctx, testOrg, nameOf(1).Source)
-	check(t, err)
-	check(t, db.Latest(ctx, testOrg, "", func(some []tsdb.Latest) error {
+	require.OK(t, err)
+	require.OK(t, db.Latest(ctx, testOrg, "", func(some []tsdb.Latest) error {
 		for _, l := range some {
 			all[fmt.Sprint("latest", l.Name)] = l
 		}
@@ -295,16 +296,16 @@ func answers(t testing.TB, db tsdb.Database) map[string]any {
 		"chosen":   {Channel: "c1", Wants: func(source string) bool { return source > "meter:5" }},
 	} {
 		r.To = 30_000 * day
-		check(t, db.Scan(ctx, testOrg, r, func(name tsdb.Name, points []tsdb.Point) error { return note(question, name, points) }))
+		require.OK(t, db.Scan(ctx, testOrg, r, func(name tsdb.Name, points []tsdb.Point) error { return note(question, name, points) }))
 		one := func(name tsdb.Name, points []tsdb.Point) error { return note(question+" of one", name, points) }
-		check(t, tsdb.ScanOf(ctx, db, testOrg, names, r, one))
+		require.OK(t, tsdb.ScanOf(ctx, db, testOrg, names, r, one))
 	}
 	for _, name := range names {
 		_, err := db.Read(ctx, testOrg, name, func(v tsdb.View) (err error) {
 			all[fmt.Sprint("live", name)], _, err = v.Live()
 			return err
 		})
-		check(t, err)
+		require.OK(t, err)
 	}
 	return all
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/worklink/linktest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
@@ -32,13 +33,6 @@ var (
 	errElected = errs.E(errs.Unavailable, "injected election") // is retried
 	errCrashed = errs.E(errs.Conflict, "injected crash")       // is not
 )
-
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // A fault fails one commit, before or after that is made.
 type fault struct {
@@ -61,8 +55,8 @@ func newReplica(t testing.TB) *memoryReplica {
 	options.FS, options.DisableWAL = vfs.NewMem(), true
 	options.Logger = quietLogger{pebble.DefaultLogger}
 	db, err := pebble.Open("", options)
-	check(t, err)
-	t.Cleanup(func() { check(t, db.Close()) }) // fails if a snapshot or an iterator is left
+	require.OK(t, err)
+	t.Cleanup(func() { require.OK(t, db.Close()) }) // fails if a snapshot or an iterator is left
 	return &memoryReplica{db: db}
 }
 
@@ -136,8 +130,8 @@ func newRing(t testing.TB) *keyring.Ring {
 	ctx, dir := t.Context(), t.TempDir()
 	db := dbtest.Open(t, dir)
 	ring, err := keyring.Open(ctx, dir, db)
-	check(t, err)
-	check(t, db.Update(store.ForAll(ctx), func(tx *store.Tx) error { return ring.Create(ctx, tx, testOrg) }))
+	require.OK(t, err)
+	require.OK(t, db.Update(store.ForAll(ctx), func(tx *store.Tx) error { return ring.Create(ctx, tx, testOrg) }))
 	return ring
 }
 
@@ -155,7 +149,7 @@ func newRig(t testing.TB, ring *keyring.Ring, partitions, shipment int) *rig {
 func openStore(t testing.TB, ring *keyring.Ring, replica tsdb.Replica) *tsdb.Store {
 	sealer := func(ctx context.Context, id auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, id) }
 	s, err := tsdb.Open(tsdb.Options{Replica: replica, Sealer: sealer, Log: discard})
-	check(t, err)
+	require.OK(t, err)
 	return s
 }
 
@@ -175,8 +169,8 @@ func (r *rig) electControl() {
 			return len(r.groups)
 		},
 	})
-	check(r.t, err)
-	r.t.Cleanup(func() { check(r.t, d.Close()) })
+	require.OK(r.t, err)
+	r.t.Cleanup(func() { require.OK(r.t, d.Close()) })
 	r.Database = d
 }
 
@@ -196,7 +190,7 @@ func fleet(devices int, at int64) []tsdb.Reading {
 func add(t testing.TB, db tsdb.Database, readings []tsdb.Reading) []tsdb.Outcome {
 	t.Helper()
 	outcomes, err := db.Append(t.Context(), testOrg, readings, nil)
-	check(t, err)
+	require.OK(t, err)
 	return outcomes
 }
 
@@ -204,9 +198,9 @@ func add(t testing.TB, db tsdb.Database, readings []tsdb.Reading) []tsdb.Outcome
 func restore(t testing.TB, from, into tsdb.Database) {
 	t.Helper()
 	_, err := from.Orgs() // connects to new leaders, for which Snapshot waits only a second
-	check(t, err)
+	require.OK(t, err)
 	s, err := from.Snapshot()
-	check(t, err)
-	check(t, into.Import(t.Context(), testOrg, s.Export(testOrg)))
-	check(t, s.Close())
+	require.OK(t, err)
+	require.OK(t, into.Import(t.Context(), testOrg, s.Export(testOrg)))
+	require.OK(t, s.Close())
 }

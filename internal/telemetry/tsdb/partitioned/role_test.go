@@ -3,6 +3,7 @@ package partitioned
 import (
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/rpc"
 )
 
@@ -10,9 +11,9 @@ import (
 func TestRoleRequestKeepsOffsetZero(t *testing.T) {
 	for _, at := range []*uint64{nil, new(uint64)} {
 		sent, err := rpc.Marshal(request{At: at})
-		check(t, err)
+		require.OK(t, err)
 		got, err := rpc.Unmarshal[struct{ At *uint64 }](sent)
-		check(t, err)
+		require.OK(t, err)
 		if (got.At == nil) != (at == nil) {
 			t.Errorf("sent %v, got %v", at, got.At)
 		}

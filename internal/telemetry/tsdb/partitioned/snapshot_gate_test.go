@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -29,7 +30,7 @@ func TestNoBatchBeginsBetweenThePartsOfASnapshot(t *testing.T) {
 	_, err := r.Append(t.Context(), testOrg, fleet(1, 2), &tsdb.Position{Offset: 1})
 	whenAppended := attempts.Load()
 	taking.Wait()
-	check(t, err)
+	require.OK(t, err)
 	if attempts.Load() != whenAppended {
 		t.Error("a batch was stored while the snapshot still waited for a partition")
 	}

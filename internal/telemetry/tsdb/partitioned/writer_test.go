@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -15,12 +16,12 @@ func (r *rig) newWriter(queue int) (*Writer, func()) {
 		Leading:    func() bool { return true },
 		Dial:       func(_ context.Context, i int) (net.Conn, error) { return r.groups[i].dial((*Server).ServeWriters) },
 	})
-	r.t.Cleanup(func() { check(r.t, ws.Close()) })
+	r.t.Cleanup(func() { require.OK(r.t, ws.Close()) })
 	if !r.TakesWriters(testOrg) {
 		r.t.Fatal("the organisation takes no writers")
 	}
 	_, err := r.Orgs() // connects control
-	check(r.t, err)
+	require.OK(r.t, err)
 	grant, revoke := r.Grant(testOrg, queue)
 	return ws.For(grant), revoke
 }
@@ -33,14 +34,14 @@ func TestDeposedWritersAreRefused(t *testing.T) {
 		return err
 	}
 	first, revoke := r.newWriter(1)
-	check(t, write(first, 1))
+	require.OK(t, write(first, 1))
 	revoke()
 	if write(first, 2) == nil {
 		t.Error("a revoked grant works")
 	}
 	second, _ := r.newWriter(1)
 	r.groups[0].elect()
-	check(t, write(second, 3))
+	require.OK(t, write(second, 3))
 	r.electControl()
 	third, _ := r.newWriter(1)
 	if write(second, 4) == nil {
@@ -60,7 +61,7 @@ func TestWritersShareTheLimit(t *testing.T) {
 	for queue := range 3 {
 		w, _ := r.newWriter(queue)
 		_, err := w.Append(t.Context(), all[10*queue:][:10], 1, r.limit)
-		check(t, err)
+		require.OK(t, err)
 	}
 	add(t, r, all)
 	if n, err := r.Channels(t.Context(), testOrg); n != 25 || err != nil {
@@ -89,7 +90,7 @@ func TestBackupBesideWriters(t *testing.T) {
 	for backedUp := 0; backedUp < queues*events && !t.Failed(); {
 		restore(t, r, single)
 		status, err := single.Status(ctx, testOrg)
-		check(t, err)
+		require.OK(t, err)
 		backedUp = 0
 		for _, p := range status.Progress {
 			backedUp += int(p.Position)

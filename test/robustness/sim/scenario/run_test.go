@@ -168,7 +168,7 @@ func (r *run) exit() {
 	os.Exit(min(r.violations, 1))
 }
 
-// retry calls try until it succeeds, or the time is over.
+// retry calls try until it succeeds or the limit has passed. It pauses for seconds, because each attempt costs real time and a pause does not.
 func retry(limit time.Duration, try func() error) error {
 	for began := time.Now(); ; time.Sleep(time.Second + time.Since(began)/8) {
 		if err := try(); err == nil || time.Since(began) > limit {

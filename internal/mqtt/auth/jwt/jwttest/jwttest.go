@@ -16,6 +16,8 @@ import (
 	"time"
 
 	jose "github.com/go-jose/go-jose/v4"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // Audience is the aud claim of a Provider's tokens.
@@ -81,9 +83,7 @@ func (p *Provider) CA() string {
 // AddKey publishes a new key, and signs with it from now on.
 func (p *Provider) AddKey(kid string) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	require.OK(p.t, err)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.keys = append(p.keys, jose.JSONWebKey{Key: key, KeyID: kid})
@@ -116,23 +116,15 @@ func (p *Provider) Token(subject string, more map[string]any) string {
 	claims := map[string]any{"iss": p.URL, "aud": Audience, "sub": subject, "exp": time.Now().Add(time.Hour).Unix()}
 	maps.Copy(claims, more)
 	payload, err := json.Marshal(claims)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	require.OK(p.t, err)
 	p.mu.Lock()
 	key := p.keys[len(p.keys)-1]
 	p.mu.Unlock()
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: key}, nil)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	require.OK(p.t, err)
 	signed, err := signer.Sign(payload)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	require.OK(p.t, err)
 	token, err := signed.CompactSerialize()
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	require.OK(p.t, err)
 	return token
 }

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 )
 
@@ -49,8 +50,8 @@ func Start(t *testing.T, address string) *Vault {
 		"-dev-root-token-id="+rootToken, "-dev-no-store-token", "-log-level=error")
 	cmd.Env, cmd.Stderr = []string{"HOME=" + dir, "TMPDIR=" + dir}, t.Output()
 	out, err := cmd.StdoutPipe()
-	v.must(err)
-	v.must(cmd.Start())
+	require.OK(t, err)
+	require.OK(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() }) // the context has killed it
 	for lines := bufio.NewScanner(out); v.unsealKey == ""; {
 		if !lines.Scan() {
@@ -60,7 +61,7 @@ func Start(t *testing.T, address string) *Vault {
 	}
 
 	ca, err := os.ReadFile(v.CAFile)
-	v.must(err)
+	require.OK(t, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca)
 	v.client = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots}, DisableKeepAlives: true}}
@@ -81,7 +82,7 @@ func (v *Vault) NewToken(policy string) string {
 	v.Post("sys/policies/acl/server", Object{"policy": policy})
 	auth, _ := v.Post("auth/token/create", Object{"policies": []string{"server"}, "period": "1h"})["auth"].(Object)
 	token, _ := auth["client_token"].(string)
-	v.must(os.WriteFile(v.TokenFile, []byte(token+"\n"), 0o600))
+	require.OK(v.t, os.WriteFile(v.TokenFile, []byte(token+"\n"), 0o600))
 	return token
 }
 
@@ -95,25 +96,18 @@ func (v *Vault) Unseal() { v.Post("sys/unseal", Object{"key": v.unsealKey}) }
 func (v *Vault) Post(path string, in Object) (out Object) {
 	v.t.Helper()
 	body, err := json.Marshal(in)
-	v.must(err)
+	require.OK(v.t, err)
 	req, err := http.NewRequestWithContext(v.t.Context(), http.MethodPost, v.URL+"/v1/"+path, bytes.NewReader(body))
-	v.must(err)
+	require.OK(v.t, err)
 	req.Header.Set("X-Vault-Token", rootToken)
 	res, err := v.client.Do(req)
-	v.must(err)
+	require.OK(v.t, err)
 	defer res.Body.Close()
 	body, err = io.ReadAll(res.Body)
-	v.must(err)
+	require.OK(v.t, err)
 	if res.StatusCode >= http.StatusMultipleChoices {
 		v.t.Fatalf("Vault: %s: %s: %s", path, res.Status, body)
 	}
 	_ = json.Unmarshal(body, &out) // many answers are empty
 	return out
-}
-
-func (v *Vault) must(err error) {
-	v.t.Helper()
-	if err != nil {
-		v.t.Fatal(err)
-	}
 }

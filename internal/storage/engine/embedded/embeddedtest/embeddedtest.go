@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
@@ -34,9 +35,7 @@ func open(t testing.TB, fs vfs.FS, n int) *embedded.Engine {
 	o := Options()
 	o.Dir, o.FS = strconv.Itoa(n), fs
 	e, err := embedded.Open(context.Background(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	t.Cleanup(func() { _ = e.Close() })
 	return e
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtool"
 	"github.com/keepmq/keepmq/internal/storage/store/postgres"
 )
@@ -21,17 +22,11 @@ func StartPair(t testing.TB) (primary, replica *Server) {
 	}
 	settings := []string{"wal_level = replica", "max_wal_senders = 2", "wal_keep_size = 128MB"}
 	primary, err := start(nil, settings...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	settings = append(settings, fmt.Sprintf("primary_conninfo = 'host=%s user=%s'", primary.Dir, Super))
-	if err := primary.create(Replicated, ""); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, primary.create(Replicated, ""))
 	replica, err = startFrom(primary, nil, settings...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	return primary, replica
 }
 
