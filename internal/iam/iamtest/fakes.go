@@ -45,7 +45,7 @@ func (c *Clock) Now() time.Time {
 	return cmp.Or(c.stopped, time.Now()).Add(c.offset)
 }
 
-// Stop lets only Move change the time from now on, so that a rate limit does not recover while a slow machine hashes passwords.
+// Stop freezes the clock, so that only Move changes it. A rate limit then cannot refill while a slow machine hashes passwords.
 func (c *Clock) Stop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

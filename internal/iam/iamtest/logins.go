@@ -18,13 +18,13 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth/authtest"
 )
 
-// DeviceLogin is what a device with a token presents.
+// DeviceLogin returns the credentials of a device with a token.
 func DeviceLogin(org auth.OrgID, id string, token secret.String) auth.Credentials {
 	return auth.Credentials{ClientID: "d:" + string(org) + ":" + id, HasUsername: true, Username: "use-token-auth",
 		HasPassword: true, Password: token}
 }
 
-// ApplicationLogin is what an application with an API key presents.
+// ApplicationLogin returns the credentials of an application with an API key.
 func ApplicationLogin(p records.Application, token secret.String) auth.Credentials {
 	return auth.Credentials{ClientID: "a:" + string(p.Org) + ":app", HasUsername: true, Username: p.Key,
 		HasPassword: true, Password: token}
@@ -47,7 +47,7 @@ func MakeCSR() ([]byte, error) {
 	return x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
 }
 
-// Login is what a client with a user name and a password presents.
+// Login returns the credentials of a client with a user name and a password.
 func Login(client, user string, password secret.String) auth.Credentials {
 	return auth.Credentials{ClientID: client, HasUsername: true, Username: user, HasPassword: true, Password: password}
 }
@@ -69,7 +69,7 @@ func (w *World) SCRAM(t *testing.T, c auth.Credentials, name, password string) e
 	return err
 }
 
-// NameLogin is what a client with a user name, a password and an arbitrary client id presents.
+// NameLogin returns the credentials of a client with a user name, a password and an arbitrary client id.
 func NameLogin(name, password string) auth.Credentials {
 	return auth.Credentials{ClientID: "any", HasUsername: true, Username: name, HasPassword: true, Password: secret.New(password)}
 }
@@ -90,12 +90,12 @@ func (w *World) SignsIn(t *testing.T, c auth.Credentials, want string) *auth.Gra
 	return g
 }
 
-// Showing is what a client with a certificate chain and an arbitrary client id presents.
+// Showing returns the credentials of a client with a certificate chain and an arbitrary client id.
 func Showing(chain ...*x509.Certificate) auth.Credentials {
 	return auth.Credentials{ClientID: "any", Certificate: chain[0], Intermediates: chain[1:]}
 }
 
-// CertLogin is what a device with a certificate presents.
+// CertLogin returns the credentials of a device with a certificate.
 func CertLogin(org auth.OrgID, id string, cert *x509.Certificate) auth.Credentials {
 	return auth.Credentials{ClientID: "d:" + string(org) + ":" + id, Certificate: cert}
 }

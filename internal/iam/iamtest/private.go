@@ -29,7 +29,7 @@ func (w *World) Core() *iam.Core { return CoreOf(w.Registry) }
 // Guard returns the implementation behind Access.
 func (w *World) Guard() *access.Guard { return w.Access.(*access.Guard) }
 
-// Uses returns the uses of tokens that are not stored yet.
+// Uses returns the records of token use that are not stored yet.
 func (w *World) Uses() *credentials.Uses { return privateField[*credentials.Uses](w.Registry, "uses") }
 
 // Importing returns the semaphore that lets one imported hash be checked at a time.

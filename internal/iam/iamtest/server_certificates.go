@@ -13,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/secret"
 )
 
-// customer is an authority that an organisation has its server certificates from.
+// customer is the certificate authority that issues an organisation's own server certificates.
 var customer = func() (a struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
@@ -38,7 +38,7 @@ func serverChain(key any, names ...string) []byte {
 	return append(leaf, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: customer.cert.Raw})...)
 }
 
-// SignRequest answers a certificate request in PEM with a server's chain, or with nil if it is not PEM.
+// SignRequest signs a certificate request in PEM, and returns the server's chain. It returns nil if the request is not PEM.
 func SignRequest(request []byte, names ...string) []byte {
 	b, _ := pem.Decode(request)
 	if b == nil {

@@ -26,7 +26,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
 
-// A World is a registry with everything real behind it, in a temporary folder.
+// A World is a registry with real dependencies, in a temporary folder.
 type World struct {
 	*registry.Registry
 	Dir   string
@@ -241,7 +241,7 @@ func (w *World) Bootstrapped(t testing.TB) registry.BootstrapResult {
 	return b
 }
 
-// Heard returns the principals whose changes were announced while do ran.
+// Heard returns the principals that appeared in the change feed while do ran.
 func (w *World) Heard(t *testing.T, do func()) (all []auth.Principal) {
 	t.Helper()
 	rd := w.Core().Feed.Subscribe()

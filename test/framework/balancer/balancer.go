@@ -17,7 +17,7 @@ import (
 	"github.com/keepmq/keepmq/test/framework/server"
 )
 
-// Address is where a server sees a load balancer's connections come from.
+// Address is the source address of a load balancer's connections to a server.
 const Address = "127.0.0.1"
 
 // Ports are the two addresses of a node or of a load balancer.
@@ -59,7 +59,7 @@ func freePorts(t *testing.T) Ports {
 	return Ports{MQTT: fmt.Sprint(Address, ":", server.FreePort(t)), HTTPS: fmt.Sprint(Address, ":", server.FreePort(t))}
 }
 
-// writeConfig saves a code block of the guide, with the changes and with the nodes' addresses.
+// writeConfig saves a code block of the guide as a file, after applying the changes and inserting the nodes' addresses.
 func writeConfig(t *testing.T, language string, nodes []Ports, changes map[string]string) (file string) {
 	t.Helper()
 	guide, err := os.ReadFile("../../../docs/guides/load-balancer.md")

@@ -27,9 +27,9 @@ type Client struct {
 
 var lastAddress atomic.Int32
 
-// Elsewhere returns the client at an address that no other has had.
+// Elsewhere returns a copy of the client with a new source address.
 func (c Client) Elsewhere() Client {
-	c.From = fmt.Sprint("127.0.1.", 100+lastAddress.Add(1)%150) // all of one length, so that none contains another
+	c.From = fmt.Sprint("127.0.1.", 100+lastAddress.Add(1)%150) // equal lengths, so that no address is a prefix of another
 	return c
 }
 
@@ -79,7 +79,7 @@ func (c Client) connect(id, user, password string) (net.Conn, error) {
 	}
 	_ = nc.SetDeadline(time.Now().Add(server.StartTime))
 	connect := mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: id, Username: mqtt.Some(user), Password: mqtt.Credential(password)}
-	_, _ = nc.Write(connect.Append(nil, mqtt.V5)) // the read fails too
+	_, _ = nc.Write(connect.Append(nil, mqtt.V5)) // if this fails, the next read reports it
 	packet, err := mqtt.NewReader(nc, 1<<16).Packet(mqtt.V5)
 	ack, isAck := packet.(*mqtt.Connack)
 	switch {

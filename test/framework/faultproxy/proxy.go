@@ -34,7 +34,7 @@ type Proxy struct {
 	closed    bool
 }
 
-// A link is a client's connection and the one to its server.
+// A link joins a client's connection to the proxy's connection to the server.
 type link struct {
 	client, server net.Conn
 	cut            bool // guarded by Proxy.mu
@@ -53,7 +53,7 @@ func New(t testing.TB) *Proxy {
 	return p
 }
 
-// Forward returns the address at which the proxy stands in for target, a port of localhost.
+// Forward returns an address of the proxy that forwards to target, which must be a port of localhost.
 func (p *Proxy) Forward(target string) (string, error) {
 	host, port, err := net.SplitHostPort(target)
 	if err != nil || host != "localhost" && host != "127.0.0.1" {
@@ -85,7 +85,7 @@ func (p *Proxy) Dial(ctx context.Context, network, target string) (net.Conn, err
 	return new(net.Dialer).DialContext(ctx, network, address)
 }
 
-// Hang holds back what travels in the directions, or in both if none is given. The other side does not
+// Hang holds back the data in the given directions, or in both if none is given. The other side does not
 // even learn that a connection was closed. Nothing is lost: after Resume it arrives late.
 func (p *Proxy) Hang(directions ...Direction) {
 	if len(directions) == 0 {
@@ -98,7 +98,7 @@ func (p *Proxy) Hang(directions ...Direction) {
 	})
 }
 
-// Resume ends Hang and Delay, and forgets the faults of Before.
+// Resume ends Hang and Delay, and cancels the faults that Before has scheduled.
 func (p *Proxy) Resume() {
 	p.change(func() { p.hung, p.delay, p.triggers = [2]bool{}, 0, [2]trigger{} })
 }
@@ -108,7 +108,7 @@ func (p *Proxy) Delay(d time.Duration) {
 	p.change(func() { p.delay = d })
 }
 
-// Cut closes the present connections, and discards what they hold back.
+// Cut closes the open connections, and discards the data that was held back.
 func (p *Proxy) Cut() {
 	p.change(func() {
 		for l := range p.links {
@@ -164,7 +164,7 @@ func (p *Proxy) accept(listener net.Listener, target string) {
 func (p *Proxy) serve(client net.Conn, target string) {
 	server, err := net.Dial("tcp", target)
 	if err != nil {
-		_ = client.Close() // that is how it learns of the failure
+		_ = client.Close() // closing tells the client of the failure
 		return
 	}
 	l := &link{client: client, server: server}
@@ -200,7 +200,7 @@ func (p *Proxy) pass(l *link, d Direction, from, to net.Conn) {
 		if !p.await(l, d) {
 			return
 		}
-		_, _ = to.Write(buffer[:n]) // a receiver that has gone must not keep the sender from finishing
+		_, _ = to.Write(buffer[:n]) // the sender must be able to finish even if the receiver has closed
 		if err != nil {
 			_ = to.(*net.TCPConn).CloseWrite() // likewise
 			return
@@ -208,7 +208,7 @@ func (p *Proxy) pass(l *link, d Direction, from, to net.Conn) {
 	}
 }
 
-// count runs the fault whose turn it is.
+// count counts a piece of data, and runs the fault that Before has scheduled for it.
 func (p *Proxy) count(d Direction) {
 	var fault func()
 	p.change(func() {

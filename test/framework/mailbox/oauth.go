@@ -16,7 +16,7 @@ const (
 	ClientSecret = "tractor~sings+now"
 )
 
-// A TokenService issues tokens for client credentials, as Microsoft Entra does. It has the certificate of every Server.
+// A TokenService issues tokens for client credentials, as Microsoft Entra does. It uses the same certificate as Server.
 type TokenService struct {
 	URL string
 
@@ -26,7 +26,7 @@ type TokenService struct {
 	down   bool
 }
 
-// RequireOAuth starts a token service, and has s accept only its tokens, by XOAUTH2.
+// RequireOAuth starts a token service, and makes s accept only that service's tokens, by XOAUTH2.
 func (s *Server) RequireOAuth(t testing.TB) *TokenService {
 	tokens := new(TokenService)
 	web := httptest.NewTLSServer(http.HandlerFunc(tokens.issue))

@@ -44,7 +44,7 @@ https-certificate = "%[1]s/server.pem"
 // An Influx is a running InfluxDB with the certificate of Keys.
 type Influx struct {
 	Address string
-	Client  *http.Client // trusts it
+	Client  *http.Client // trusts that certificate
 }
 
 // StartInflux returns an InfluxDB without databases that ends with the test.

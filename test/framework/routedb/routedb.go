@@ -1,4 +1,4 @@
-// Package routedb gives the tests of routes servers to deliver to: a PostgreSQL database behind a faulty proxy, and InfluxDB.
+// Package routedb starts destinations for the tests of routes: a PostgreSQL database behind a faulty proxy, and InfluxDB.
 package routedb
 
 import (
@@ -26,8 +26,8 @@ const (
 	Name     = "plant"
 )
 
-// numberRows adds the column arrival to each new table. A row's place does not tell when it
-// was written: a short one may fill the gap in an earlier page.
+// numberRows adds the column arrival to each new table. A row's position does not show when it
+// was written: a short row may fill the gap in an earlier page.
 const numberRows = `CREATE FUNCTION number_rows() RETURNS event_trigger LANGUAGE plpgsql AS $$
 	DECLARE name text;
 	BEGIN
@@ -82,7 +82,7 @@ func (db *Database) Route(name, from string) map[string]string {
 	return map[string]string{"name": name, "from": from, "to": db.URL(), "username": User, "password": Password, "ca": db.CA}
 }
 
-// Exec runs SQL as the superuser, past the proxy.
+// Exec runs SQL as the superuser, bypassing the proxy.
 func (db *Database) Exec(script string) {
 	db.t.Helper()
 	_, err := db.admin.Exec(db.t.Context(), script)

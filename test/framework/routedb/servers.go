@@ -21,7 +21,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/sleep"
 )
 
-// A KeyPair is a certificate that is its own authority, and its key, in PEM.
+// A KeyPair is a self-signed certificate and its key, in PEM.
 type KeyPair struct{ Certificate, Key string }
 
 // Keys returns the key pair of the tests' servers other than PostgreSQL. It is valid for localhost and 127.0.0.1.

@@ -108,8 +108,8 @@ func owners(all []*testPackage, files []string) []*testPackage {
 	return found
 }
 
-// lint runs golangci-lint if it is installed, and otherwise go vet. At the lowest priority,
-// it finds most of what it needs compiled by the tests.
+// lint runs golangci-lint if it is installed, and otherwise go vet. It runs at the lowest priority,
+// so the tests have already compiled most of the packages that it needs.
 func lint(packages []*testPackage) error {
 	if len(packages) == 0 {
 		return nil

@@ -34,7 +34,7 @@ func printSlice(out io.Writer, slice *part) {
 	fmt.Fprintf(out, "To repeat the gate:  SLICE=%s .ci/run\n", slice.name)
 }
 
-// gate runs what .ci/run has left to do after make test: the linters, the core and one slice.
+// gate runs the stages of .ci/run that follow make test: the linters, the core and one slice.
 func gate(out io.Writer) error {
 	slice, err := chooseSlice()
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 
 func goProgram() string { return cmp.Or(os.Getenv("GO"), "go") }
 
-// run runs the calls of a step, also after one has failed. The report gets the failed tests; the error is any other failure.
+// run runs all calls of a step, even if one fails. Failed tests go to the report; it returns an error only for other failures.
 func (s *step) run(calls []call, r *report) error {
 	total := 0
 	for _, c := range calls {
@@ -44,7 +44,7 @@ func (s *step) run(calls []call, r *report) error {
 	return errors.Join(failures...)
 }
 
-// A call is what one go test runs.
+// A call is one invocation of go test.
 type call struct {
 	packages []*testPackage
 	names    []string // for -run; nil is all tests
@@ -74,9 +74,9 @@ func (s *step) started(c call) []*test {
 
 // calls returns the calls of go test that run exactly the wanted tests.
 //
-// Packages run side by side only within a call, so they share one where they can. Those that run whole share
-// a call without names. The others need -run, which applies to all packages of a call. So if TestA is wanted
-// in one package and not in another, these two get separate calls.
+// Packages run in parallel only within a call, so they share a call where they can. Packages that run all their
+// tests share a call without -run. The others need -run, which applies to all packages of a call. So if TestA is
+// wanted in one package and not in another, these two get separate calls.
 func (s *step) calls(packages []*testPackage, wanted func(*test) bool) []call {
 	unwanted := func(t *test) bool { return !wanted(t) }
 	exact := func(c call) bool { return !slices.ContainsFunc(s.started(c), unwanted) }
@@ -139,7 +139,7 @@ func (s *step) arguments(dirs, names []string) []string {
 	parallel := cmp.Or(s.parallel, runtime.GOMAXPROCS(0)+1)
 	args := []string{"test", "-json", "-vet=off", "-p=" + strconv.Itoa(parallel)}
 
-	// The compiler and the linker give way to running tests. So the next package starts when there is
+	// The compiler and the linker have a lower priority than running tests. So the next package starts when there is
 	// CPU time for it, and does not make the others miss their timeouts. scripts/times sets TOOLEXEC and TESTEXEC.
 	args = append(args, "-toolexec=env GOGC=300 nice -n 10 "+os.Getenv("TOOLEXEC"))
 	args = append(args, "-exec=bash -c '"+s.script()+"' test "+os.Getenv("TESTEXEC"))
@@ -166,7 +166,7 @@ const cpuLabel = "CPU seconds of the tests:"
 
 // repeatScript runs a test program %d times, and fails if any run has failed. So a package is linked once, and yet
 // each run is a new process. Four run at once, which keeps the machine busy, with GOMAXPROCS 1, 2, 4 and 8.
-// The shell would have them ignore Ctrl-C, which trap undoes.
+// The shell makes background processes ignore Ctrl-C, and trap undoes that.
 const repeatScript = `left=%d code=0 outputs=$(mktemp -d)
 	while ((left > 0)); do
 		runs=()

@@ -144,7 +144,7 @@ func namesOf(parts []*part) []string {
 	return names
 }
 
-// withTestsOf returns those of the parts that run tests of the packages. It leaves out their commands, which know no folders.
+// withTestsOf returns those of the parts that run tests of the packages. It leaves out their commands, which cannot be limited to folders.
 func withTestsOf(parts []*part, packages []*testPackage) []*part {
 	var found []*part
 	for _, p := range parts {

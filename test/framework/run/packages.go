@@ -127,7 +127,7 @@ func isTest(fn *ast.FuncDecl) bool {
 	return fn.Recv == nil && (strings.HasPrefix(name, "Test") || strings.HasPrefix(name, "Fuzz") || strings.HasPrefix(name, "Example"))
 }
 
-// noteUses records what a file tells about its package.
+// noteUses records whether a file uses concurrency, the stores, the built program or rapid.
 func (p *testPackage) noteUses(file *ast.File) {
 	for node := range ast.Preorder(file) {
 		switch node := node.(type) {
@@ -153,8 +153,8 @@ func (p *testPackage) noteUses(file *ast.File) {
 	}
 }
 
-// readMark returns the traits in a function's call of testtier.Mark or testtier.MarkPackage. It refuses a call
-// that it could not follow, because no part might then run the test.
+// readMark returns the traits in a function's call of testtier.Mark or testtier.MarkPackage. It returns an error for a call
+// that it cannot interpret, because the test might then run in no part.
 func readMark(fn *ast.FuncDecl) ([]testtier.Trait, error) {
 	var traits []testtier.Trait
 	for node := range ast.Preorder(fn.Body) {

@@ -15,7 +15,7 @@ import (
 // resultsFolder gets two files for each part: one with a line for each test, and one with its outcome.
 const resultsFolder = "bin/results"
 
-// A part is what one job runs, and has a make target of its own. suite.go and soak.go list the parts.
+// A part is the work of one CI job, and has its own make target. suite.go and soak.go list the parts.
 type part struct {
 	name  string
 	about string
@@ -29,7 +29,7 @@ type part struct {
 	background bool // it runs beside the parts that follow it, so its commands must have the lowest priority
 }
 
-// A share is the tests of a step that one part runs.
+// A share is the subset of a step's tests that one part runs.
 type share struct {
 	step  *step
 	takes func(*test) bool // nil takes all
@@ -66,11 +66,11 @@ func (s selection) has(t *test) bool {
 	})
 }
 
-// in returns the condition of being in a selection.
+// in returns a condition that holds for the tests in a selection.
 func in(entries ...string) func(*test) bool { return selection(entries).has }
 
-// oneOf returns a condition that holds for about one in n of a folder's tests. It goes by a hash of the name,
-// so adding a test moves no other. A following part takes the rest.
+// oneOf returns a condition that holds for about one in n of a folder's tests. It chooses by a hash of the name,
+// so a new test moves no other test to another part. A following part takes the rest.
 func oneOf(n uint32, folder string) func(*test) bool {
 	return func(t *test) bool { return below(t.pkg.dir, folder) && hash(t.name)/256%n == 0 } // FNV's lowest bits are its weakest
 }
@@ -116,7 +116,8 @@ func (p *part) run(out io.Writer, packages []*testPackage) outcome {
 // A command is a line for the shell that a part runs.
 type command string
 
-// run adds the command's result to an outcome, with the tests that it has skipped, and its CPU time and that of the processes that it has waited for.
+// run runs the command, and adds its result, its skipped tests and its CPU time to an outcome.
+// The CPU time includes the child processes that the command has waited for.
 func (c command) run(out io.Writer, o *outcome) {
 	fmt.Fprintf(out, "%s: %s\n", o.Part, c)
 	var output strings.Builder

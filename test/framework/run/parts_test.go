@@ -18,7 +18,7 @@ const repository = "../../.."
 
 var repositoryPackages = sync.OnceValues(func() ([]*testPackage, error) { return readPackages(repository) })
 
-// writeFiles creates files in a new folder, and returns that.
+// writeFiles creates files in a new folder, and returns the folder.
 func writeFiles(t *testing.T, files map[string]string) string {
 	t.Helper()
 	root := t.TempDir()
@@ -36,7 +36,7 @@ func writeFile(t *testing.T, root, name, content string) {
 }
 
 // runsOf returns the part, the build and the store of each run that the parts give a test.
-// It judges as go test does: by the packages and names of a call, and by the traits that its step skips.
+// It selects tests as go test does: by the packages and names of a call, and by the traits that its step skips.
 func runsOf(parts []*part, packages []*testPackage) map[*test][]string {
 	runs := map[*test][]string{}
 	for _, p := range parts {

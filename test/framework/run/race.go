@@ -16,7 +16,7 @@ var raceFlags = []string{
 
 	// The detector leaves out Go's cryptographic primitives and SQLite's translated C, which it slows
 	// down several times over. It watches all of our own code. Add to this list with care: the linker
-	// may share an unwatched copy of a generic, such as sync.Map, and races look real.
+	// may share an uninstrumented copy of a generic type, such as sync.Map, which causes false reports of races.
 	"-gcflags=crypto/internal/fips140/...=-dwarf=false -race=false",
 	"-gcflags=golang.org/x/crypto/argon2=-dwarf=false -race=false",
 	"-gcflags=modernc.org/sqlite/lib=-dwarf=false -race=false",

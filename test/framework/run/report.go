@@ -15,7 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
-// quietTime is how long a report stays silent before it says what is going on.
+// quietTime is the time without output after which a report prints its progress.
 const quietTime = 30 * time.Second
 
 // An event is a line of go test -json. See go doc test2json.
@@ -191,7 +191,7 @@ func (r *report) countPackageFailure(dir string) {
 	}
 }
 
-// says reports whether the output that is kept of a package contains text.
+// says reports whether a package's saved output contains text.
 func (r *report) says(dir, text string) bool {
 	return slices.ContainsFunc(r.output[dir], func(line event) bool { return strings.Contains(line.Output, text) })
 }

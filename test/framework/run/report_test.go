@@ -12,7 +12,7 @@ func inModule(t *testing.T, files map[string]string) []*testPackage {
 	t.Helper()
 	files["go.mod"] = "module " + strings.TrimSuffix(modulePath, "/") + "\n\ngo 1.26\n"
 	t.Chdir(writeFiles(t, files))
-	t.Setenv("TESTEXEC", "") // whatever wraps this test does not wrap those
+	t.Setenv("TESTEXEC", "") // do not pass this test's wrapper on to the inner tests
 	packages, err := readPackages(".")
 	require.OK(t, err)
 	return packages

@@ -15,7 +15,7 @@ import (
 // soakOptions are the lengths and the seed of make soak. Each comes from the variable in its comment.
 type soakOptions struct {
 	load     time.Duration // SOAK: the length of each run under load
-	simulate time.Duration // SIMULATE: that of the cluster simulator
+	simulate time.Duration // SIMULATE: the length of the cluster simulator's run
 	kills    int           // KILLS: how often the server is killed
 	repeats  int           // REPEATS: how often the packages' tests run
 	seed     int           // SEED: repeats an earlier run; the default is new each time
@@ -53,7 +53,7 @@ func readSoakOptions() (soakOptions, error) {
 	return o, os.Setenv("SEED", strconv.Itoa(o.seed)) // for repeatCommand
 }
 
-// commands returns the lines with the options in place of their variables, so that a failed one can be pasted into a shell.
+// commands replaces the variables in the lines with the options' values, so that a failed one can be pasted into a shell.
 // $TEST is go test with a time limit that only a hung test reaches, and $PROPERTIES are the packages under internal that have property tests.
 func (o soakOptions) commands(packages []*testPackage, lines ...string) []command {
 	hung := 2*time.Hour + o.simulate + 4*o.load

@@ -126,19 +126,19 @@ func (t *test) quick() bool {
 	return !t.inProgramTier() && !t.checksTools() && !t.has(testtier.Slow) && !t.has(testtier.Timed)
 }
 
-// raced reports whether the test runs with the race detector. That has nothing to watch in a package
-// without concurrency, and little but the test itself if the code runs in the built program.
+// raced reports whether the test runs with the race detector. The detector finds nothing in a package
+// without concurrency, and it cannot see code that runs in the built program.
 func (t *test) raced() bool {
 	return t.pkg.concurrent && !t.pkg.onProgram && !t.checksTools() && !t.has(testtier.NoRace)
 }
 
-// racedInCore reports whether every run of the gate has the test with the race detector.
+// racedInCore reports whether every run of the gate runs the test with the race detector.
 func (t *test) racedInCore() bool { return t.raced() && t.quick() && coreRace.has(t) }
 
 // needsPlainRun reports whether a run in the plain build, on SQLite, shows more than the test's run with the race detector.
 func (t *test) needsPlainRun() bool { return t.pkg.onStores || !t.raced() }
 
-// leftOut returns the last line of make test.
+// leftOut returns the last line of make test, which says which tests it has left out.
 func leftOut(packages []*testPackage) string {
 	program, others := 0, 0
 	for _, p := range packages {

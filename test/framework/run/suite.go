@@ -17,14 +17,14 @@ var coreTests = selection{
 	"test/e2e/operations TestEveryPortIsTLS",
 	"test/e2e/security TestWeakTLSIsRefused",
 
-	// Acknowledged means kept, on one server and in a cluster.
+	// An acknowledged message is never lost, on one server or in a cluster.
 	"test/robustness/crash",
 	"test/robustness/cluster TestCrashes",
 	"test/robustness/cluster TestPartitions",
 	"test/robustness/cluster TestFailuresStayLocal",
 	"test/e2e/backup TestBackupAndRestore",
 
-	// Identity decides.
+	// A client's identity decides what it may do.
 	"test/e2e/access TestCustomersStayApart",
 	"test/e2e/security TestTopicsDoNotCrossOrganisations",
 	"test/e2e/security TestAPIKeyOpensOnlyItsOrganisation",
@@ -33,20 +33,20 @@ var coreTests = selection{
 	"test/e2e/security TestPlainUsersAreApart",
 	"test/robustness/cluster TestLimitedGatewayOnEveryNode",
 
-	// Revoked means cut off.
+	// A client whose credentials are revoked is disconnected.
 	"test/e2e/security TestRevocationEndsEverything",
 	"test/e2e/security TestRevokedAuthorityEndsEverything",
 	"test/robustness/cluster TestDisabledSubscriberAfterFailover",
 	"test/robustness/cluster TestReplicasCheckLogins",
 
-	// In doubt, refuse.
+	// The server refuses to start or to restore if it cannot do so safely.
 	"test/e2e/operations TestRefusedStarts",
 	"test/e2e/backup TestBackupRefusals",
 
 	// No secret is stored in the clear. The tests of crashes also check that, and the audit log.
 	"test/e2e/privacy TestPlantedValuesAreNotInTheDataFolder",
 
-	// Released means kept: old formats, conformance, and the program on PostgreSQL.
+	// What was released keeps working: old formats, conformance, and the program on PostgreSQL.
 	"test/compat",
 	"test/e2e/operations TestPostgreSQL",
 
@@ -56,7 +56,7 @@ var coreTests = selection{
 	"test/e2e/browser TestPageOfAnotherSite",
 }
 
-// These tests build an earlier release. Those of one release share a slice, so that no other pays for that.
+// These tests build an earlier release. Those of one release share a slice, so that only one slice builds it.
 var (
 	lastReleaseTests  = selection{"test/robustness/cluster TestRollingUpgrade", "test/e2e/operations TestUpgradeOfSeparateRoles"}
 	relayReleaseTests = selection{"test/robustness/cluster TestRollingUpgradeFromRelay", "test/robustness/cluster TestHistoryMoves"}
@@ -70,7 +70,7 @@ var (
 
 var quickPart = &part{name: "quick", about: "make test", budget: 14, shares: []share{{step: quickStep}}}
 
-// lintPart gets only the time that the tests leave. go vet comes last, when the tests have compiled its build, which includes PKCS#11.
+// lintPart uses only the CPU time that the tests leave idle. go vet comes last, so that it can reuse the tests' build with PKCS#11.
 var lintPart = &part{
 	name: "lint", about: "the format, golangci-lint and go vet; the budget is for empty caches", budget: 21, background: true,
 	commands: []command{

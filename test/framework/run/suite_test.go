@@ -15,7 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
-// A test that is renamed or moved must not leave the core in silence, and no part may pass by running nothing.
+// A test that is renamed or moved must not drop out of the core unnoticed, and no part may pass by running nothing.
 func TestSuiteNamesWhatExists(t *testing.T) {
 	testtier.Mark(t, testtier.NoRace)
 	packages, err := repositoryPackages()
@@ -48,7 +48,7 @@ func TestSuiteNamesWhatExists(t *testing.T) {
 	}
 }
 
-// go test passes if -run matches nothing (golang/go#64500), so a renamed test would leave these commands in silence.
+// go test passes if -run matches nothing (golang/go#64500), so a renamed test would drop out of these commands unnoticed.
 func TestCommandsNameTestsThatExist(t *testing.T) {
 	testtier.Mark(t, testtier.NoRace)
 	packages, err := repositoryPackages()
@@ -146,7 +146,7 @@ func TestWrongNamesAndOptionsAreRefused(t *testing.T) {
 	setRunSettings(t, nil)
 	for _, c := range []struct{ variable, value, args, want string }{
 		{"SLICE", "race-core", "slice", "choose one of program-simulator-1"},
-		{"SLICE", "", "slice", "set SLICE to one of"}, // this is no repository
+		{"SLICE", "", "slice", "set SLICE to one of"}, // the folder is not a git repository
 		{"SLICE", "slow", "gate", "run make test first"},
 		{"SLICE", "", "targets rac", `there is no part "rac"`},
 		{"SOAK", "2", "targets soak", `SOAK is "2"; give a length of time`},
@@ -166,7 +166,7 @@ func TestWrongNamesAndOptionsAreRefused(t *testing.T) {
 	}
 }
 
-// People run what make build gives them, so its flags leave the machine code alone.
+// People run the program from make build, so its flags must not change the machine code.
 func TestProgramIsOptimisedAsUsual(t *testing.T) {
 	flags, err := exec.Command(repository + "/scripts/goflags").Output()
 	require.OK(t, err)

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// An outcome is how a part has ended. A command that passes or fails counts as one test.
+// An outcome is the result of a part. A command that passes or fails counts as one test.
 type outcome struct {
 	Part            string
 	Passed, Skipped int
@@ -39,7 +39,7 @@ func (o *outcome) addError(err error) {
 	}
 }
 
-// err reports a failure. Time never causes one.
+// err returns an error if the part has failed. Exceeding the budget is not a failure.
 func (o outcome) err() error {
 	if len(o.Failures) > 0 {
 		return fmt.Errorf("%s has failed", o.Part)

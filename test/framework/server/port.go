@@ -6,9 +6,9 @@ import (
 	"net"
 )
 
-// FreePort returns a loopback port for a program that cannot pick its own. It lies below the
-// range that the system hands out, so no connection takes it in the meantime. The UDP port of
-// that number on another loopback address reserves it against other tests, in any process.
+// FreePort returns a loopback port for a program that cannot pick its own. It is below the
+// range of ephemeral ports, so no outgoing connection takes it in the meantime. To keep tests in other
+// processes from choosing it, FreePort binds the UDP port with the same number on another loopback address.
 func FreePort(t T) int {
 	t.Helper()
 	for range 1000 {

@@ -13,7 +13,7 @@ import (
 const LastRelease = "2164bd56"
 
 // Release returns the program of an earlier commit of this repository. It is built once, and
-// kept in the user's cache folder. Its own packages are not optimised, which halves the time for that.
+// kept in the user's cache folder. Its own packages are not optimised, which halves the build time.
 // Without the commit, the test is skipped, but fails in CI: there a skip would hide that no upgrade was tested.
 func Release(t testing.TB, commit string) string {
 	t.Helper()

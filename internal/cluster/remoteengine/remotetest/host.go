@@ -108,7 +108,7 @@ func Run(t testing.TB, run func(context.Context)) {
 	t.Cleanup(wg.Wait)
 }
 
-// Await waits until the engine's numbers for who satisfy ok.
+// Await waits until ok accepts the engine's statistics for the principal who.
 func (h *Host) Await(t testing.TB, what string, who auth.Principal, ok func(engine.Stats) bool) {
 	t.Helper()
 	require.Eventually(t, 8*time.Second, what, func() bool {

@@ -52,10 +52,10 @@ type noDeadlines struct{ net.Conn }
 func (noDeadlines) SetReadDeadline(time.Time) error  { return nil }
 func (noDeadlines) SetWriteDeadline(time.Time) error { return nil }
 
-// HandOver ends the workers in good order, and returns how many were started since the last end.
+// HandOver stops the workers gracefully, and returns how many were started since the last HandOver or Cut.
 func (l *Leaders) HandOver() int { return l.end(func(w worker) { w.retire() }) }
 
-// Cut is HandOver by breaking the links.
+// Cut is like HandOver, but stops the workers by closing their links.
 func (l *Leaders) Cut() int { return l.end(func(w worker) { _ = w.conn.Close() }) }
 
 func (l *Leaders) end(how func(worker)) int {

@@ -53,7 +53,7 @@ func (s *Service) CA() string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}))
 }
 
-// Answer sets the body for a right password, and undoes Handle.
+// Answer sets the response body for a correct password, and undoes Handle.
 func (s *Service) Answer(body string) {
 	s.answer.Store(&body)
 	s.Handle(s.Check)
@@ -87,7 +87,7 @@ func (s *Service) Hold(t testing.TB) (arrived <-chan struct{}, release func()) {
 	return calls, release
 }
 
-// Config returns what a registry without a server around it needs. It connects to 127.0.0.1 only.
+// Config returns the configuration for a registry that runs without a server. It connects to 127.0.0.1 only.
 func Config() loginservice.Config {
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
 		if !strings.HasPrefix(address, "127.0.0.1:") {

@@ -1,4 +1,4 @@
-// Package registrytest opens what the tests of every service stand on: a database,
+// Package registrytest opens the dependencies that the tests of every service need: a database,
 // a key ring, a certificate authority, an audit log and a registry, all of them real.
 // The package's TestMain must call dbtest.Main.
 package registrytest

@@ -1,3 +1,3 @@
-// Package destinationtest holds only tests: the contract that every destination keeps, and what is particular to each.
+// Package destinationtest holds only tests: the contract test that every destination passes, and tests for single destinations.
 // They run against real servers on the loopback address, behind a proxy that hangs, cuts and delays.
 package destinationtest

@@ -16,7 +16,7 @@ func dropOldest(c *engine.Claim) { c.DropOldest = true }
 
 func neverRefused(m *engine.Message) { m.NeverRefused = true }
 
-// absent leaves a persistent session behind that has one subscription.
+// absent creates an offline persistent session with one subscription.
 func absent(t *testing.T, e engine.Engine, name, f string, opts ...func(*engine.Claim)) {
 	t.Helper()
 	c := claim(t, e, sid("a", name), time.Hour, opts...)
@@ -40,7 +40,7 @@ func wantQueue(t *testing.T, e engine.Engine, name string, messages, dropped int
 	}
 }
 
-// A message that cannot be refused reaches everybody else once. The full queue takes it up to twice its limit.
+// A message that cannot be refused reaches every other session once. A full queue accepts such messages up to twice its limit.
 func testNeverRefused(t *testing.T, s Store) {
 	e := s.Open(t)
 	absent(t, e, "full", "t", queue(2))
@@ -68,7 +68,7 @@ func testNeverRefusedByOrg(t *testing.T, s Store) {
 	wantQueue(t, e, "c", 6, 4)
 }
 
-// A message that is larger than a queue that drops is lost to that queue alone.
+// A message that is larger than a dropping queue's limit is dropped from that queue only.
 func testLargerThanQueue(t *testing.T, s Store) {
 	e := s.Open(t)
 	absent(t, e, "small", "t", dropOldest, queueBytes(1000))
@@ -81,7 +81,7 @@ func testLargerThanQueue(t *testing.T, s Store) {
 	wantQueue(t, e, "small", 1, 1)
 }
 
-// At the organisation's limit nobody is refused. The longest queue gives way, and one that refuses loses nothing.
+// At the organisation's limit no publisher is refused. The longest queue drops messages, and a queue with the refusing policy loses none.
 func testLongestGivesWay(t *testing.T, s Store) {
 	for _, l := range []quota.Limit{quota.OrgQueue, quota.OrgQueueBytes} {
 		t.Run(l.String(), func(t *testing.T) {

@@ -41,7 +41,7 @@ func eachKindOfPair(t *testing.T, s Store, run func(t *testing.T, e engine.Engin
 	}
 }
 
-// A group is its name and filter, across owners, and stays so through a crash. Another organisation has its own.
+// Its name and filter identify a group, whoever owns the members, also after a crash. Each organisation has its own groups.
 func testSharedAcrossOwners(t *testing.T, s Store) {
 	e := s.Open(t)
 	foreign := claim(t, e, sid("b", "first"), time.Hour)
@@ -89,7 +89,7 @@ func testSharedRights(t *testing.T, s Store) {
 	})
 }
 
-// What a member holds when it loses the right to it goes to another, even if it goes on reading.
+// When a member loses the right to its pending messages, they go to another member, even if it keeps reading.
 func testSharedRightTaken(t *testing.T, s Store) {
 	e := s.Open(t)
 	for _, pair := range [][2]time.Duration{{0, 0}, {0, time.Hour}, {time.Hour, 0}, {time.Hour, time.Hour}} {
@@ -106,7 +106,7 @@ func testSharedRightTaken(t *testing.T, s Store) {
 	}
 }
 
-// When a session ends, the others get what it has not acknowledged, and nothing else of it. The filter has a
+// When a session ends, the other members get exactly its unacknowledged messages. The filter has a
 // wildcard (emqx/emqx 9094), and the session may be clean (eclipse-mosquitto/mosquitto 2662).
 func testSharedHandover(t *testing.T, s Store) {
 	eachKindOfPair(t, s, func(t *testing.T, e engine.Engine, first, second time.Duration) {
@@ -199,7 +199,7 @@ func testSharedStalled(t *testing.T, s Store) {
 	})
 }
 
-// Nothing acknowledges QoS 0, so the holder says when its client does not read.
+// QoS 0 has no acknowledgements, so the session's holder must report that its client does not read.
 func testSharedNotReading(t *testing.T, s Store) {
 	e := s.Open(t)
 	frozen, healthy := worker(t, e, "first", 0), worker(t, e, "second", 0)

@@ -74,7 +74,8 @@ func numbers(n int) (all []string) {
 	return all
 }
 
-// A message that a session may not receive takes no room in its queue, live or retained, present or away.
+// A message that a session may not receive takes no room in its queue. That holds for live and retained
+// messages, and for online and offline sessions.
 func testForbiddenTakesNoRoom(t *testing.T, s Store) {
 	e := s.Open(t)
 	publish(t, e, "a", "t/secret", "retained", 1, retain)
@@ -108,7 +109,7 @@ func testForbiddenMakesRoom(t *testing.T, s Store) {
 	c.wantRead("kept")
 }
 
-// awaitQueued waits until an organisation's queues have so many messages.
+// awaitQueued waits until an organisation's queues hold want messages in total.
 func awaitQueued(t *testing.T, e engine.Engine, org string, want int64) {
 	t.Helper()
 	for deadline := time.Now().Add(timeout); stats(t, e, org).Queued != want; settle(t, e) {

@@ -30,7 +30,7 @@ type Provider struct {
 
 	mu      sync.Mutex        // guards the fields below
 	keys    []jose.JSONWebKey // private; the last one signs
-	answer  http.HandlerFunc  // replaces the key set; nil: nothing does
+	answer  http.HandlerFunc  // if not nil, it answers instead of the key set
 	fetches int
 }
 
@@ -96,7 +96,7 @@ func (p *Provider) WithdrawOldKeys() {
 	p.keys = p.keys[len(p.keys)-1:]
 }
 
-// Answer has h answer requests for the keys; nil ends that.
+// Answer makes h handle the requests for the keys; nil restores the default.
 func (p *Provider) Answer(h http.HandlerFunc) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

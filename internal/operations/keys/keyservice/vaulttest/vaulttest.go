@@ -22,7 +22,7 @@ import (
 // Key is the name of the transit key that a Vault starts with.
 const Key = "keepmq"
 
-// Policy is what the manual says that a server's token needs.
+// Policy is the Vault policy that the manual gives for a server's token.
 const Policy = `path "transit/encrypt/keepmq" { capabilities = ["update"] }
 path "transit/decrypt/keepmq" { capabilities = ["update"] }`
 
@@ -89,7 +89,7 @@ func (v *Vault) NewToken(policy string) string {
 // Seal makes the Vault refuse every request until Unseal.
 func (v *Vault) Seal() { v.Post("sys/seal", nil) }
 
-// Unseal ends what Seal did.
+// Unseal undoes Seal.
 func (v *Vault) Unseal() { v.Post("sys/unseal", Object{"key": v.unsealKey}) }
 
 // Post makes a request with the root token. It must succeed.

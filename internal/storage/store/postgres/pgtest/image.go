@@ -6,7 +6,7 @@ import (
 )
 
 // imageVariable names an archive of a server's folder with roles and schema. The first
-// test process of a `make test-all` writes it, which saves each later one initdb and the migrations.
+// test process of a `make test-all` writes it, so that later processes skip initdb and the migrations.
 const imageVariable = "KEEPMQ_TEST_POSTGRES"
 
 // unpackImage fills dir from the archive, and reports whether there was one.

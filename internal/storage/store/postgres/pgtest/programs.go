@@ -22,7 +22,7 @@ func program(name string) (string, error) {
 	return exec.LookPath(name)
 }
 
-// unprivileged returns who runs the server: PostgreSQL refuses to run as root.
+// unprivileged returns the user that runs the server: PostgreSQL refuses to run as root.
 func unprivileged() (*syscall.Credential, error) {
 	if os.Getuid() != 0 {
 		return nil, nil
@@ -45,7 +45,7 @@ type installation struct {
 	temporary      string // a folder to remove when the server has ended, or ""
 }
 
-// install returns programs that who can run. Unpacked ones may lie below a folder that only
+// install returns programs that the given user can run. Unpacked programs may be below a folder that only
 // root can enter, such as its home. Those are linked, or else copied, into a temporary folder.
 func install(who *syscall.Credential) (installation, error) {
 	initdb, err := program("initdb")

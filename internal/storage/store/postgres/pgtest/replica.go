@@ -14,7 +14,7 @@ import (
 // Replicated is the database of StartPair. It has no schema yet.
 const Replicated = "replicated"
 
-// StartPair starts two servers of their own, of which the second streams from the first.
+// StartPair starts two new servers: a primary, and a replica that streams from it.
 func StartPair(t testing.TB) (primary, replica *Server) {
 	t.Helper()
 	if _, err := program("postgres"); err != nil {
@@ -43,7 +43,7 @@ func (s *Server) baseBackup(dir string) error {
 	return nil
 }
 
-// Hosts returns how Replicated is reached on any of the servers.
+// Hosts returns a configuration for Replicated that lists all of the servers.
 func Hosts(servers ...*Server) postgres.Config {
 	var dirs []string
 	for _, s := range servers {
