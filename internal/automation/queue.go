@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/desired/document"
+	"github.com/keepmq/keepmq/internal/device/fleetwalk"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -181,11 +182,8 @@ func (s *Service) prepareSelected(ctx context.Context, st *step) error {
 	if err != nil {
 		return err
 	}
-	batch, err := s.nextDevices(ctx, owner, targets, st.Cursor)
+	batch, err := s.nextBatch(ctx, st, owner, targets)
 	if err != nil {
-		return err
-	}
-	if err := s.keepBaseline(ctx, st, owner, batch); err != nil {
 		return err
 	}
 	st.Cursor, st.size = batch.Cursor, len(batch.Devices)
@@ -242,32 +240,22 @@ func (s *Service) targetsOf(ctx context.Context, st *step, owner rights) (target
 	return targets, err
 }
 
-// nextDevices returns the next batch. It skips some empty ones, so that a condition which few devices meet costs few commits.
-func (s *Service) nextDevices(ctx context.Context, r rights, targets selector.Selector, after records.DeviceName) (devices.Batch, error) {
-	return store.Read(ctx, s.cfg.DB, func(tx *store.Tx) (devices.Batch, error) {
-		selection, err := r.targets.Select(ctx, tx, targets)
-		if err != nil {
-			return devices.Batch{}, err
-		}
-		const maxSkipped = 20
-		batch := devices.Batch{Cursor: after}
-		for range maxSkipped {
-			batch, err = selection.Next(ctx, tx, batch.Cursor, s.batch)
-			if err != nil || batch.Done || len(batch.Devices) > 0 {
-				break
-			}
-		}
-		return batch, err
-	})
+// walk returns a walk through the targets on which the owner may act.
+func (s *Service) walk(owner rights, targets selector.Selector) fleetwalk.Walk {
+	return fleetwalk.Walk{DB: s.cfg.DB, Reach: owner.targets, Selector: targets, Size: s.batch}
 }
 
-// keepBaseline fails a run of several batches whose owner loses a group midway.
-func (s *Service) keepBaseline(ctx context.Context, st *step, owner rights, batch devices.Batch) (err error) {
-	if first := st.Cursor == (records.DeviceName{}); first && !batch.Done {
-		st.Baseline, err = owner.targets.Baseline(ctx, s.cfg.DB, st.automation.Group, 0)
-		return err
+// nextBatch returns the next devices of a run. Only a run of several batches gets a baseline.
+func (s *Service) nextBatch(ctx context.Context, st *step, owner rights, targets selector.Selector) (devices.Batch, error) {
+	walk := s.walk(owner, targets)
+	walk.Baseline = st.Baseline
+	batch, err := walk.Next(ctx, st.Cursor)
+	first := st.Cursor == records.DeviceName{}
+	if err != nil || !first || batch.Done {
+		return batch, err
 	}
-	return st.Baseline.Check(ctx, s.cfg.DB, owner.targets)
+	st.Baseline, err = s.walk(owner, st.automation.selector()).Begin(ctx, 0) // without the group that targetsOf may have added
+	return batch, err
 }
 
 func (s *Service) prepareCommands(ctx context.Context, st *step, owner rights, names []records.DeviceName) error {

@@ -145,13 +145,9 @@ func (s *Service) resolveTargets(ctx context.Context, x *record, r rights) error
 // tryAction looks at the first targets, so that a mistake shows now rather than at night.
 // It refuses a command that none of them can get, and warns of lesser problems.
 func (s *Service) tryAction(ctx context.Context, a iam.Actor, x *record, r rights, targets selector.Selector) error {
-	var first devices.Batch
-	for !first.Done && len(first.Devices) == 0 {
-		var err error
-		first, err = s.nextDevices(ctx, r, targets, first.Cursor)
-		if err != nil {
-			return err
-		}
+	first, err := s.walk(r, targets).First(ctx, 1)
+	if err != nil {
+		return err
 	}
 	if len(first.Devices) == 0 {
 		warning.From(ctx).Add("it has no devices to act on yet")

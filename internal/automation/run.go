@@ -14,8 +14,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/device/command"
+	"github.com/keepmq/keepmq/internal/device/fleetwalk"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -84,7 +84,7 @@ type progress struct {
 	Stepped time.Time `json:"stepped,omitzero"` // when its last batch was done
 
 	Cursor   records.DeviceName `json:"cursor,omitzero"`
-	Baseline devices.Baseline   `json:"baseline,omitzero"`
+	Baseline fleetwalk.Baseline `json:"baseline,omitzero"`
 	Targets  int                `json:"targets,omitempty"` // how many devices or contacts it has dealt with
 
 	Remembered bool `json:"remembered,omitempty"` // its remaining devices are those that its automation has switched on; see switched.go
@@ -156,7 +156,7 @@ func (r *run) add(status string, n int) {
 
 // leaveQueue ends the work on r. Its commands or e-mails are followed from then on.
 func (r *run) leaveQueue(now time.Time) {
-	r.turn, r.Baseline = 0, devices.Baseline{}
+	r.turn, r.Baseline = 0, fleetwalk.Baseline{}
 	r.Cursor = records.DeviceName{} // the device may be erased
 	if r.Broadcast != "" || r.Mails > 0 {
 		r.check = now.Add(firstCheck)

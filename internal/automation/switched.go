@@ -164,7 +164,7 @@ func (s *Service) reachedAmong(ctx context.Context, owner rights, names []record
 	if len(names) == 0 { // an empty selector would be all devices
 		return nil, nil
 	}
-	batch, err := s.nextDevices(ctx, owner, selector.Selector{Devices: names}, records.DeviceName{})
+	batch, err := s.walk(owner, selector.Selector{Devices: names}).Next(ctx, records.DeviceName{})
 	return batch.Devices, err
 }
 

@@ -19,9 +19,13 @@ func (s *Service) usedAmongDeleted(ctx context.Context, a iam.Actor, org auth.Or
 	if n.Action.Do != Delete && n.Action.Do != Erase {
 		return nil, nil
 	}
-	ctx, selection, err := s.selection(ctx, a, org, n)
+	ctx, walk, err := s.walk(ctx, a, org, n)
 	if err != nil {
 		return nil, unlessDenied(err)
+	}
+	selection, err := walk.Selection(ctx)
+	if err != nil {
+		return nil, outage.Wrap(err)
 	}
 	uses, err := store.Read(ctx, s.DB, func(tx *store.Tx) ([]resource.Use, error) {
 		return s.Access.References().UsesOf(ctx, tx, org, resource.ToDevice)

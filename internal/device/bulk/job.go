@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/device/fleetwalk"
 	"github.com/keepmq/keepmq/internal/device/inventory"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
@@ -59,7 +60,7 @@ type Job struct {
 	by         iam.Actor
 	position   string
 	bySelector bool
-	baseline   devices.Baseline
+	baseline   fleetwalk.Baseline
 	foundNone  bool // known only to Begin
 }
 

@@ -85,19 +85,19 @@ func (s *Service) Choose(ctx context.Context, a iam.Actor, org auth.OrgID, n New
 		chosen.Add(n.Devices)
 		return chosen, nil
 	}
-	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.DeviceRead, rbac.SomeDevices)
+	ctx, walk, err := s.walk(ctx, a, org, n)
 	if err != nil {
 		return chosen, err
 	}
-	if err := reach.CheckCondition(ctx, s.DB, n.Filter.Where); err != nil {
+	if err := walk.Reach.CheckCondition(ctx, s.DB, n.Filter.Where); err != nil {
 		return chosen, err
 	}
 	if !n.fitsSelector() {
 		return s.chooseFound(ctx, a, org, n.Filter)
 	}
-	ctx, selection, err := s.selection(ctx, a, org, n)
+	selection, err := walk.Selection(ctx)
 	if err != nil {
-		return chosen, err
+		return chosen, outage.Wrap(err)
 	}
 	if n.Filter.Group == "" { // the inventory is faster, but takes group:read for a group
 		return s.chooseFound(ctx, a, org, n.Filter)

@@ -9,8 +9,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/device/fleetwalk"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -44,13 +44,13 @@ type Broadcast struct {
 	firstID, lastID  string
 	cancelled        time.Time
 	sealed           []byte
-	baseline         devices.Baseline
+	baseline         fleetwalk.Baseline
 }
 
 // A storedRequest is the column request of a broadcast.
 type storedRequest struct {
 	Request
-	Baseline devices.Baseline `json:",omitzero"`
+	Baseline fleetwalk.Baseline `json:",omitzero"`
 }
 
 // Pending reports whether some devices are still to get the command.

@@ -7,10 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/downlink"
+	"github.com/keepmq/keepmq/internal/device/fleetwalk"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -47,7 +47,7 @@ func (s *Service) StartBroadcast(ctx context.Context, a iam.Actor, org auth.OrgI
 	if err != nil {
 		return Broadcast{}, outage.Wrap(err)
 	}
-	b.baseline, err = s.baselineOf(ctx, reach, r)
+	b.baseline, err = baselineOf(ctx, s.walk(reach, r))
 	if err != nil {
 		return Broadcast{}, outage.Wrap(err)
 	}
@@ -78,20 +78,20 @@ func (r Request) auditDetail() map[string]any {
 	return detail
 }
 
-// baselineOf returns that of a new broadcast. Only the devices of a limited sender need to be counted for it.
-func (s *Service) baselineOf(ctx context.Context, reach devices.Reach, r Request) (devices.Baseline, error) {
-	if reach.All() == nil {
-		return reach.Baseline(ctx, s.cfg.DB, r.Group, 0)
+// baselineOf returns the baseline of a new broadcast. Only the devices of a limited sender need to be counted for it.
+func baselineOf(ctx context.Context, walk fleetwalk.Walk) (fleetwalk.Baseline, error) {
+	if !walk.Reach.Limited() {
+		return walk.Begin(ctx, 0)
 	}
-	selection, err := s.selection(ctx, reach, r)
+	selection, err := walk.Selection(ctx)
 	if err != nil {
-		return devices.Baseline{}, err
+		return fleetwalk.Baseline{}, err
 	}
-	count, err := selection.Count(ctx, s.cfg.DB)
+	count, err := selection.Count(ctx, walk.DB)
 	if err != nil {
-		return devices.Baseline{}, err
+		return fleetwalk.Baseline{}, err
 	}
-	return reach.Baseline(ctx, s.cfg.DB, r.Group, int64(count))
+	return walk.Begin(ctx, int64(count))
 }
 
 // queueBatches queues one batch for each organisation. Its broadcasts go one after the other, so that devices get them in order.
@@ -140,10 +140,13 @@ func (s *Service) queueBatch(ctx context.Context, b Broadcast) error {
 	if err != nil {
 		return err
 	}
-	commands, batch, err := s.draftBatch(ctx, reach, b)
-	if lost := b.baseline.Check(ctx, s.cfg.DB, reach); lost != nil { // it also explains a group that is not found
-		return lost
+	walk := s.walk(reach, b.Request)
+	walk.Baseline = b.baseline
+	batch, err := walk.Next(ctx, records.SplitName(b.position))
+	if err != nil {
+		return err
 	}
+	commands, err := s.draftBatch(ctx, reach, b, batch.Devices)
 	if err != nil {
 		return err
 	}
@@ -156,31 +159,21 @@ func (s *Service) queueBatch(ctx context.Context, b Broadcast) error {
 	return err
 }
 
-// draftBatch returns the commands for the devices after b's position.
-func (s *Service) draftBatch(ctx context.Context, reach devices.Reach, b Broadcast) (commands []Command, batch devices.Batch, err error) {
+// draftBatch returns the commands of b for some of its devices.
+func (s *Service) draftBatch(ctx context.Context, reach devices.Reach, b Broadcast, names []records.DeviceName) ([]Command, error) {
 	sealer, err := s.cfg.Ring.Sealer(ctx, b.org)
 	if err != nil {
-		return nil, batch, err
+		return nil, err
 	}
 	sealed, err := store.Value[[]byte](ctx, s.cfg.DB, `SELECT payload FROM command_broadcast WHERE org = $1 AND id = $2`, b.org, b.ID)
 	if err != nil {
-		return nil, batch, err
+		return nil, err
 	}
 	b.Request.Payload, err = sealer.Open(nil, sealed, sealedAs("payload", b.ID))
 	if err != nil {
-		return nil, batch, errs.While("open a broadcast's payload", err)
+		return nil, errs.While("open a broadcast's payload", err)
 	}
-	selection, err := s.selection(ctx, reach, b.Request)
-	if err != nil {
-		return nil, batch, err
-	}
-	typ, id, _ := strings.Cut(b.position, ":")
-	batch, err = selection.Next(ctx, s.cfg.DB, records.DeviceName{Type: typ, ID: id}, s.batch)
-	if err != nil {
-		return nil, batch, err
-	}
-	commands, err = s.draft(ctx, reach, b.org, b.Request, batch.Devices, b.Created)
-	return commands, batch, err
+	return s.draft(ctx, reach, b.org, b.Request, names, b.Created)
 }
 
 func (s *Service) storeBatch(ctx context.Context, tx *store.Tx, drafted Broadcast, commands []Command, batch devices.Batch) error {
@@ -192,7 +185,7 @@ func (s *Service) storeBatch(ctx context.Context, tx *store.Tx, drafted Broadcas
 	if err != nil {
 		return err
 	}
-	b.position = batch.Cursor.Type + ":" + batch.Cursor.ID
+	b.position = batch.Cursor.String()
 	if batch.Done {
 		const q = `SELECT COALESCE(SUM(total), 0) FROM command_count WHERE org = $1 AND broadcast = $2`
 		earlier, err := store.Value[int64](ctx, tx, q, b.org, b.ID)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/device/fleetwalk"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -30,35 +31,26 @@ func (r Request) Audience() string {
 	return r.Selector().String()
 }
 
-func (s *Service) selection(ctx context.Context, reach devices.Reach, r Request) (devices.Selection, error) {
-	return store.Read(ctx, s.cfg.DB, func(tx *store.Tx) (devices.Selection, error) {
-		return reach.Select(ctx, tx, r.Selector())
-	})
+// walk returns a walk through the devices of a request that names none.
+func (s *Service) walk(reach devices.Reach, r Request) fleetwalk.Walk {
+	return fleetwalk.Walk{DB: s.cfg.DB, Reach: reach, Selector: r.Selector(), Size: s.batch}
 }
 
 // selectFirst returns the devices of a request, of which there is at least one. It stops once it has enough.
-func (s *Service) selectFirst(ctx context.Context, reach devices.Reach, r Request, enough int) (names []records.DeviceName, _ error) {
+func (s *Service) selectFirst(ctx context.Context, reach devices.Reach, r Request, enough int) ([]records.DeviceName, error) {
 	if len(r.Devices) > 0 {
 		return r.Devices, nil
-	}
-	selection, err := s.selection(ctx, reach, r)
-	if err != nil {
-		return nil, err
 	}
 	if err := reach.CheckCondition(ctx, s.cfg.DB, r.Where); err != nil {
 		return nil, err
 	}
-	var batch devices.Batch
-	for !batch.Done && len(names) < enough {
-		batch, err = selection.Next(ctx, s.cfg.DB, batch.Cursor, s.batch)
-		if err != nil {
-			return nil, err
-		}
-		names = append(names, batch.Devices...)
+	first, err := s.walk(reach, r).First(ctx, enough)
+	if err != nil {
+		return nil, err
 	}
 	switch {
-	case len(names) > 0:
-		return names, nil
+	case len(first.Devices) > 0:
+		return first.Devices, nil
 	case r.Type == "" && r.Where == "":
 		return nil, errs.E(errs.Conflict, "group %q has no devices", r.Group)
 	case r.Group == "" && r.Where == "":

@@ -79,6 +79,9 @@ func ReachOf(to access.AlertRecipient, p rbac.Permission) Reach {
 	return x
 }
 
+// Org returns the organisation of the devices.
+func (x Reach) Org() auth.OrgID { return x.org }
+
 // Limited reports whether x is limited to groups.
 func (x Reach) Limited() bool { return x.limited }
 
