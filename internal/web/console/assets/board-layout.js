@@ -1,5 +1,5 @@
 // Moves and resizes the panels of a dashboard, by pointer or by keyboard, and stores the layout.
-import { tell } from "./board.js";
+import { showSaved } from "./board-badge.js";
 
 const board = document.getElementById("board");
 const most = 12; // columns, and rows
@@ -27,7 +27,7 @@ async function store() {
     address.searchParams.set("panel", i);
     edit.href = address;
   });
-  tell("good", "Saved");
+  showSaved();
 }
 
 // save stores the layout after the changes before it. Meanwhile no refresh undoes it.

@@ -1,5 +1,6 @@
 // Draws the panels of a dashboard, and merges into them the updates that board-live.js gets.
 import { merge } from "./merge.js";
+import { showLive, showState, sinceSaved } from "./board-badge.js";
 import { follow } from "./board-live.js";
 import { fitWall, isWall, reloadWhenAllowed } from "./wall.js";
 import { drawConsumption } from "./board-consumption.js";
@@ -10,9 +11,6 @@ import { drawTimelines } from "./board-timeline.js";
 import { drawPeriodSteps, fullTime, hideTip, setUpPeriod } from "./board-period.js";
 
 const board = document.getElementById("board");
-const state = document.getElementById("board-state");
-const savedFor = 2000; // milliseconds for which the badge confirms a new layout
-let arrangedAt = 0; // when this page last saved one
 
 // draw draws what the server's markup leaves to scripts.
 export function draw() {
@@ -25,22 +23,11 @@ export function draw() {
   if (board.querySelector(".map")) import("./board-map.js").then((maps) => maps.drawMaps(board));
 }
 
-// tell shows how the board is doing: kind is one of a badge's states.
-export function tell(kind, text) {
-  if (!state) return;
-  state.hidden = false;
-  state.dataset.state = kind;
-  if (state.textContent !== text) state.textContent = text;
-  if (text !== "Saved") return;
-  arrangedAt = Date.now();
-  setTimeout(() => state.textContent === text && tell("good", "Live"), savedFor);
-}
-
 // show merges a fresh board, unless that does not fit the one that is shown.
 function show(fresh, withPast) {
   if (board.matches(":has(.moving), .saving")) return false;
   const olderVersion = Number(fresh.dataset.version) < Number(board.dataset.version);
-  if (olderVersion && Date.now() - arrangedAt < 5000) return false; // the layout has overtaken this update
+  if (olderVersion && sinceSaved() < 5000) return false; // the layout has overtaken this update
   if (!withPast) {
     const count = (root) => root.querySelectorAll("[data-past], .legend button").length;
     if (fresh.dataset.signature !== board.dataset.signature || count(fresh) !== count(board)) return false;
@@ -56,20 +43,18 @@ function show(fresh, withPast) {
 
 const view = {
   show,
-  live() {
-    if (Date.now() - arrangedAt >= savedFor) tell("good", "Live");
-  },
-  stale: (since) => tell("wait", `Not updated since ${fullTime(since)}`),
+  live: showLive,
+  stale: (since) => showState("wait", `Not updated since ${fullTime(since)}`),
   upgraded: () => isWall() && location.reload(),
   clear() {
     hideTip();
     board.replaceChildren();
-    tell("wait", "Loading");
+    showState("wait", "Loading");
   },
   refuse(why) {
     view.clear();
     board.replaceWith(Object.assign(document.createElement("p"), { className: "warning", textContent: why }));
-    tell("bad", "No access");
+    showState("bad", "No access");
     reloadWhenAllowed();
   },
 };
