@@ -17,10 +17,10 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
 )
 
-// The transaction that raises or clears an alarm only notes that in one row of automation_alarm, however many automations
-// the rule has. takeAlarms hands those rows to the automations.
+// The transaction that raises or clears an alarm only records the change in one row of automation_alarm, however many
+// automations the rule has. takeAlarms passes those rows to the automations.
 //
-// Each row has a rate limit. While that holds it back, further changes are merged into it, and it keeps the latest state.
+// Each row has a rate limit. While the limit delays a row, further changes are merged into it, and it keeps the latest state.
 // So an alarm that flaps switches its fan at most every two minutes, and the fan still ends in the right position.
 //
 // An automation with its own devices, or a report, is triggered by the alarms of many devices. So it has such a limit too:
@@ -34,13 +34,13 @@ const (
 
 // A rateLimit lets a burst of events pass, and then one in each limitedEvery. It is the generic cell rate algorithm.
 type rateLimit struct {
-	rested time.Time // when the whole burst is available again
+	refilled time.Time // when the whole burst is available again
 }
 
-// opens returns from when the next event may pass.
-func (l *rateLimit) opens() time.Time { return l.rested.Add(-burstWindow) }
+// nextAllowed returns the earliest time at which the next event may pass.
+func (l *rateLimit) nextAllowed() time.Time { return l.refilled.Add(-burstWindow) }
 
-func (l *rateLimit) take(at time.Time) { l.rested = later(l.rested, at).Add(limitedEvery) }
+func (l *rateLimit) take(at time.Time) { l.refilled = later(l.refilled, at).Add(limitedEvery) }
 
 func later(a, b time.Time) time.Time {
 	if a.After(b) {
@@ -72,11 +72,11 @@ func (s *Service) noteTransitions(ctx context.Context, tx *store.Tx, org auth.Or
 			ON CONFLICT (org, source, rule) DO UPDATE SET firing = $4, pending = automation_alarm.pending + 1, changed_at = $5
 			RETURNING pending, rested_at`
 		var c alarmChange
-		err := tx.QueryRowContext(ctx, q, org, t.Source, rule, t.Firing, t.At.UnixMicro()).Scan(&c.pending, store.Time(&c.limit.rested))
+		err := tx.QueryRowContext(ctx, q, org, t.Source, rule, t.Firing, t.At.UnixMicro()).Scan(&c.pending, store.Time(&c.limit.refilled))
 		if err != nil {
 			return errs.While("note an alarm for automations", err)
 		}
-		if t.Source != "" && (c.pending == 1 && c.limit.opens().After(s.now()) || c.pending == burst+1) {
+		if t.Source != "" && (c.pending == 1 && c.limit.nextAllowed().After(s.now()) || c.pending == burst+1) {
 			limited = true
 		}
 	}
@@ -87,7 +87,7 @@ func (s *Service) noteTransitions(ctx context.Context, tx *store.Tx, org auth.Or
 	return s.cfg.Alerts.RaiseIn(ctx, tx, alert.Alert{Org: org, Rule: "automation.limited", Subject: "rule:" + rule, Summary: summary})
 }
 
-// noteDeletedRule is alarm.Service.OnDelete. Without a trigger, no run would ever fail and tell of it.
+// noteDeletedRule is alarm.Service.OnDelete. It raises an alert, because an automation without a trigger has no run that could fail.
 func (s *Service) noteDeletedRule(ctx context.Context, tx *store.Tx, org auth.OrgID, rule string) error {
 	all, err := readRecords(ctx, tx, `org = $1 AND alarm_rule = $2 AND NOT paused ORDER BY name`, org, rule)
 	if err != nil || len(all) == 0 {
@@ -110,7 +110,7 @@ func (s *Service) noteDeletedRule(ctx context.Context, tx *store.Tx, org auth.Or
 	return nil
 }
 
-// forgetAlarms is a devices.SetAside. A change that is still pending becomes one of no device.
+// forgetAlarms is a devices.SetAside. A change that is still pending is kept, but no longer names the device.
 func forgetAlarms(ctx context.Context, tx *store.Tx, org auth.OrgID, name string, _ records.Tombstone) error {
 	const keep = `INSERT INTO automation_alarm (org, source, rule, firing, pending, changed_at, rested_at)
 		SELECT org, '', rule, FALSE, 1, changed_at, 0 FROM automation_alarm WHERE org = $1 AND source = $2 AND pending > 0
@@ -125,8 +125,8 @@ func forgetAlarms(ctx context.Context, tx *store.Tx, org auth.OrgID, name string
 func (s *Service) pruneAlarms(ctx context.Context) error {
 	ctx = store.ForAll(ctx)
 	now, ahead := s.now().UnixMicro(), s.now().Add(2*burstWindow).UnixMicro()
-	const rested = `SELECT org, source, rule FROM automation_alarm WHERE pending = 0 AND rested_at < $1`
-	found, err := store.Value[bool](ctx, s.cfg.DB, `SELECT EXISTS (`+rested+` OR rested_at > $2)`, now, ahead)
+	const refilled = `SELECT org, source, rule FROM automation_alarm WHERE pending = 0 AND rested_at < $1`
+	found, err := store.Value[bool](ctx, s.cfg.DB, `SELECT EXISTS (`+refilled+` OR rested_at > $2)`, now, ahead)
 	if err != nil || !found {
 		return err
 	}
@@ -134,7 +134,7 @@ func (s *Service) pruneAlarms(ctx context.Context) error {
 		if err := store.Exec(ctx, tx, `UPDATE automation_alarm SET rested_at = 0 WHERE rested_at > $1`, ahead); err != nil {
 			return err
 		}
-		return store.Exec(ctx, tx, `DELETE FROM automation_alarm WHERE pending = 0 AND (org, source, rule) IN (`+rested+`
+		return store.Exec(ctx, tx, `DELETE FROM automation_alarm WHERE pending = 0 AND (org, source, rule) IN (`+refilled+`
 			ORDER BY org, source, rule LIMIT 10000)`, now)
 	})
 }
@@ -149,10 +149,10 @@ type alarmChange struct {
 	device  *devices.Facts // nil for a topic or a deleted device
 }
 
-// errStale undoes a hand-over that was prepared from older rows. The changes stay pending for the next round.
+// errStale rolls back a transaction that was prepared from outdated rows. The changes stay pending for the next round.
 var errStale = errors.New("an automation or a device has changed meanwhile")
 
-// takeAlarms hands over one batch of changes for each rule that has some.
+// takeAlarms passes one batch of each rule's pending changes to the rule's automations.
 func (s *Service) takeAlarms(ctx context.Context) error {
 	open := s.now().Add(burstWindow).UnixMicro()
 	rules, err := s.namesByOrg(ctx, `SELECT DISTINCT org, rule FROM automation_alarm WHERE pending > 0 AND rested_at <= $1 AND`+notRestoring, open)
@@ -197,7 +197,7 @@ func (s *Service) takeRule(ctx context.Context, org auth.OrgID, rule string, ope
 			c.limit.take(now)
 			// Changes that have come since the row was read stay pending.
 			const q = `UPDATE automation_alarm SET pending = pending - $4, rested_at = $5 WHERE org = $1 AND source = $2 AND rule = $3 AND pending >= $4`
-			n, err := store.Affected(ctx, tx, q, org, c.source, rule, c.pending, c.limit.rested.UnixMicro())
+			n, err := store.Affected(ctx, tx, q, org, c.source, rule, c.pending, c.limit.refilled.UnixMicro())
 			if err != nil {
 				return err
 			}
@@ -214,10 +214,10 @@ func (s *Service) takeRule(ctx context.Context, org auth.OrgID, rule string, ope
 	})
 }
 
-// readChanges returns the pending changes that their limits let pass: as many as make about one batch of work for the owners.
+// readChanges returns the pending changes that their rate limits allow, up to about one batch of work for the owners.
 func (s *Service) readChanges(ctx context.Context, org auth.OrgID, rule string, open int64, owners []rights) ([]alarmChange, error) {
 	fields := func(c *alarmChange) []any {
-		return []any{&c.source, &c.firing, &c.pending, store.Time(&c.at), store.Time(&c.limit.rested)}
+		return []any{&c.source, &c.firing, &c.pending, store.Time(&c.at), store.Time(&c.limit.refilled)}
 	}
 	const q = `SELECT source, firing, pending, changed_at, rested_at FROM automation_alarm
 		WHERE org = $1 AND rule = $2 AND pending > 0 AND rested_at <= $3 ORDER BY rested_at LIMIT $4`

@@ -79,7 +79,7 @@ func TestFlappingIsLimited(t *testing.T) {
 	w.matches(must(store.Value[int](w.ctx(), w.db, `SELECT COUNT(*) FROM automation_alarm`)), "0")
 }
 
-// However the alarms change and whenever the service gets to them, each fan ends as its alarms are.
+// Each fan ends in the state of its alarms, however they change and whenever the service handles them.
 func TestFansEndInTheRightState(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

@@ -34,7 +34,7 @@ const (
 	reportGrace  = 24 * time.Hour
 )
 
-// A Definition is one trigger and one action. Its JSON is the stored form, the API's and that of a configuration file.
+// A Definition is one trigger and one action. The store, the API and configuration files all use its JSON.
 type Definition struct {
 	Name string `json:"name"`
 
@@ -97,8 +97,8 @@ func (d *Definition) coversDaysSinceLastRun() bool {
 	return d.Period == "" && chosen > 1 && chosen < len(days)
 }
 
-// daysCovered returns how many days the report of a weekday has, if its period is made of days.
-// It goes by the schedule, so a run by hand takes no day from the next report.
+// daysCovered returns how many days a report covers that is sent on a weekday, if its period is made of days.
+// It depends only on the schedule, so a manual run takes no day away from the next report.
 func (d *Definition) daysCovered(today time.Weekday) int {
 	if !d.coversDaysSinceLastRun() {
 		return 1
@@ -144,7 +144,7 @@ func count(conditions ...bool) (n int) {
 
 func invalid(format string, args ...any) error { return errs.E(errs.Invalid, format, args...) }
 
-// inField makes a refusal one of a field, and leaves other errors as they are.
+// inField adds the name of a field to a refusal, and leaves other errors as they are.
 func inField(field string, err error) error {
 	if !isRefusal(err) {
 		return err
@@ -152,7 +152,7 @@ func inField(field string, err error) error {
 	return invalid("%s: %s", field, errs.Message(err))
 }
 
-// check finds the mistakes that show without a look at the organisation.
+// check finds the mistakes that can be found without reading the organisation's data.
 func (d *Definition) check() error {
 	var mistakes iam.Mistakes
 	isPath := strings.ContainsAny(d.Name, `/\`) || strings.Trim(d.Name, ".") == ""
@@ -245,7 +245,7 @@ func (d *Definition) checkContent() error {
 		}
 		if d.Command != "" {
 			err := d.commandRequest(cause).Check()
-			if problem, isAdvice := strings.CutSuffix(errs.Message(err), ", or choose the format text"); isAdvice { // it has no such choice
+			if problem, isAdvice := strings.CutSuffix(errs.Message(err), ", or choose the format text"); isAdvice { // an automation has no format
 				return invalid("%s", problem)
 			}
 			return err

@@ -29,7 +29,7 @@ const (
 
 const earlierAlarms = "the rule has alarms that were raised earlier; those start no run, so run it by hand if you want that"
 
-// Create stores an automation that a owns.
+// Create stores an automation, with the actor as its owner.
 func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, d Definition) (Automation, error) {
 	ctx = iam.ForOrg(ctx, org)
 	if _, err := s.visibleOwner(ctx, a, org); err != nil {
@@ -56,8 +56,8 @@ func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, d Def
 	return s.show(ctx, a, x)
 }
 
-// Replace gives an automation another definition, and makes a its owner. If that changes what it switches or when,
-// it first switches off what it has switched on.
+// Replace gives an automation another definition, and makes the actor its owner. If its devices, contents or trigger
+// change, it first switches off the devices that it has switched on.
 func (s *Service) Replace(ctx context.Context, a iam.Actor, org auth.OrgID, name string, d Definition) (Automation, error) {
 	ctx = iam.ForOrg(ctx, org)
 	old, err := s.findToManage(ctx, a, org, name)
@@ -94,11 +94,11 @@ func (s *Service) Replace(ctx context.Context, a iam.Actor, org auth.OrgID, name
 			}
 			return s.stopRuns(ctx, tx, x, reasonChanged)
 		})
-	case !old.damaged && x.switchesLike(old): // its runs go on, since one of them may be an "off"
+	case !old.damaged && x.switchesLike(old): // its runs continue, since one of them may be an "off"
 		err = s.change(ctx, old, edit)
 	default:
 		x.id = old.id
-		// A mistake must show before anything is switched off. In a dry run, only its transaction knows the names.
+		// Report a mistake before anything is switched off. In a dry run, only its transaction knows the names.
 		if err := x.checkNameIsFree(ctx, s.cfg.DB); err != nil && !store.IsDryRun(ctx) {
 			return Automation{}, outage.Wrap(err)
 		}
@@ -121,7 +121,7 @@ func (x *record) hasTriggerOf(y *record) bool {
 		x.UntilCleared == y.UntilCleared && x.actsOnAlarmDevice() == y.actsOnAlarmDevice()
 }
 
-// switchesLike reports whether x, in place of old, goes on sending the same to the same devices for the same alarms.
+// switchesLike reports whether x sends the same content as old, to the same devices, for the same alarms.
 func (x *record) switchesLike(old *record) bool {
 	sameTrigger := x.OnAlarm == old.OnAlarm && (old.Paused || !x.Paused)
 	sameAction := x.Command == old.Command && x.Payload == old.Payload && x.State == old.State && x.UntilCleared == old.UntilCleared
@@ -148,7 +148,7 @@ func (s *Service) save(ctx context.Context, tx *store.Tx, a iam.Actor, x *record
 			return err
 		}
 	}
-	// The record comes first: it orders concurrent writers, which the checks need.
+	// The audit record comes first, because it serialises concurrent writers. The checks depend on that.
 	detail := map[string]any{"name": x.Name, "trigger": x.triggerWords(), "action": x.actionField(), "paused": x.Paused}
 	if err := a.Record(ctx, tx, x.org, action, x.id, detail); err != nil {
 		return err
@@ -170,7 +170,7 @@ func (s *Service) save(ctx context.Context, tx *store.Tx, a iam.Actor, x *record
 	return x.write(ctx, tx, s.now())
 }
 
-// change calls edit with x as it is in a new transaction, unless somebody else has changed it since its rights were checked.
+// change rereads x in a new transaction and calls edit with it, unless somebody has changed x since the rights were checked.
 func (s *Service) change(ctx context.Context, x *record, edit func(tx *store.Tx, current *record) error) error {
 	return outage.Wrap(s.cfg.DB.Update(ctx, func(tx *store.Tx) error {
 		current, err := x.reread(ctx, tx)
@@ -188,7 +188,7 @@ func (s *Service) change(ctx context.Context, x *record, edit func(tx *store.Tx,
 	}))
 }
 
-// Pause stops an automation, and its run if one is under way, and switches off what it has switched on.
+// Pause stops an automation and its current run, and switches off the devices that it has switched on.
 // Commands that are queued stay until they expire.
 func (s *Service) Pause(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (Automation, error) {
 	ctx = iam.ForOrg(ctx, org)
@@ -202,7 +202,7 @@ func (s *Service) Pause(ctx context.Context, a iam.Actor, org auth.OrgID, name s
 	return s.Get(ctx, a, org, x.id)
 }
 
-// Resume lets an automation run from its next time or alarm on. If its owner has gone, a takes it over.
+// Resume lets an automation run again, from its next time or alarm. If its owner has gone, the actor becomes the owner.
 func (s *Service) Resume(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (Automation, error) {
 	ctx = iam.ForOrg(ctx, org)
 	x, err := s.findToManage(ctx, a, org, name)
@@ -224,7 +224,7 @@ func (s *Service) setPaused(ctx context.Context, a iam.Actor, x *record, paused 
 	var refusal error
 	if paused && x.UntilCleared != "" {
 		_, err := s.ownerPermissions(ctx, x)
-		if isRefusal(err) { // any other error is for the run to meet, and must not keep anybody from pausing
+		if isRefusal(err) { // any other error is left to the run, and must not prevent the pause
 			refusal = err
 		}
 	}
@@ -259,7 +259,7 @@ func (s *Service) setPausedIn(ctx context.Context, tx *store.Tx, a iam.Actor, x 
 	return a.Record(ctx, tx, x.org, action, x.id, map[string]any{"name": x.Name})
 }
 
-// Delete switches off what an automation has switched on, and deletes it with its runs.
+// Delete switches off the devices that an automation has switched on, and deletes the automation with its runs.
 func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, name string) error {
 	ctx = iam.ForOrg(ctx, org)
 	x, err := s.findToManage(ctx, a, org, name)
@@ -278,8 +278,8 @@ func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 	return s.switchOffAndChange(ctx, x, reasonDeleted, remove)
 }
 
-// Start queues a run now, with the owner's rights, also of a paused automation. Its schedule stays as it is.
-// device is TYPE:ID for an automation that acts on the alarm's device, and otherwise "". cleared chooses its UntilCleared.
+// Start queues a run now, with the owner's rights, even if the automation is paused. Its schedule stays as it is.
+// device is TYPE:ID for an automation that acts on the alarm's device, and otherwise "". With cleared, the run sends UntilCleared.
 func (s *Service) Start(ctx context.Context, a iam.Actor, org auth.OrgID, name, device string, cleared bool) (Run, error) {
 	ctx = iam.ForOrg(ctx, org)
 	x, err := s.findToManage(ctx, a, org, name)

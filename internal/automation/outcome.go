@@ -19,7 +19,7 @@ const (
 
 const nextCheck = `SELECT check_at FROM automation_run WHERE check_at > 0 AND` + notRestoring + `ORDER BY check_at LIMIT 1`
 
-// mailStatuses has a run's word for each state of a delivery.
+// mailStatuses maps the state of a delivery to the status that a run counts.
 var mailStatuses = map[string]string{
 	alert.Waiting:   statusQueued,
 	alert.Delivered: statusMailed,
@@ -27,7 +27,7 @@ var mailStatuses = map[string]string{
 	alert.Withdrawn: statusFailed,
 }
 
-// checkOutcomes stores the counts of some runs that are due for it. They outlast the commands, which are deleted after a while.
+// checkOutcomes updates the counts of some runs whose check is due. They are stored, because commands are deleted after a while.
 func (s *Service) checkOutcomes(ctx context.Context) error {
 	const q = `SELECT org, id FROM automation_run WHERE check_at > 0 AND check_at <= $1 AND` + notRestoring + `ORDER BY check_at LIMIT $2`
 	due, err := s.namesByOrg(ctx, q, s.now().UnixMicro(), runsAtOnce)
@@ -78,7 +78,7 @@ func (s *Service) recount(ctx context.Context, r *run) (time.Time, error) {
 	return time.Time{}, nil
 }
 
-// countCommands also returns until when one of them may yet expire, or get a reply that says it has failed.
+// countCommands counts the commands of r. It returns the time until which one may still expire, or get a reply that reports a failure.
 func (s *Service) countCommands(ctx context.Context, r *run) (until time.Time, _ error) {
 	b, err := s.cfg.Commands.Counted(ctx, r.org, r.Broadcast)
 	if err != nil {

@@ -14,10 +14,10 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// reads are the permissions that decide which devices an automation finds, and what a report shows.
-var reads = rbac.Of(rbac.DeviceRead, rbac.EventReceive, rbac.CommandReceive, rbac.AlertRead)
+// readPermissions decide which devices an automation finds, and what a report shows.
+var readPermissions = rbac.Of(rbac.DeviceRead, rbac.EventReceive, rbac.CommandReceive, rbac.AlertRead)
 
-// whyOwnerIsGone tells a membership that has expired from one that somebody has ended.
+// whyOwnerIsGone distinguishes a membership that has expired from one that somebody has ended.
 func (s *Service) whyOwnerIsGone(ctx context.Context, x *record) (string, error) {
 	owner, err := store.Read(ctx, s.cfg.DB, func(tx *store.Tx) (records.Standing, error) {
 		return records.ReadStanding(ctx, tx, x.org, x.owner.Principal, s.now())
@@ -28,9 +28,9 @@ func (s *Service) whyOwnerIsGone(ctx context.Context, x *record) (string, error)
 	return owner.Lapse.Explain("resume it to take it over"), err
 }
 
-// Belongings returns how the automations and reports of a leaver are listed, handed over and ended.
+// Belongings returns the handler that lists, hands over and ends the automations and reports of an account that leaves.
 func (s *Service) Belongings() *access.Handler {
-	return &access.Handler{Read: toSeeAll, Lasting: true, List: listOwned, End: s.endOwned, Orphan: s.orphan, HandOver: s.handOver}
+	return &access.Handler{Read: seeAllPermissions, Lasting: true, List: listOwned, End: s.endOwned, Orphan: s.orphan, HandOver: s.handOver}
 }
 
 func listOwned(ctx context.Context, tx *store.Tx, org auth.OrgID, owners access.Owners) ([]access.Belonging, error) {
@@ -41,7 +41,7 @@ func listOwned(ctx context.Context, tx *store.Tx, org auth.OrgID, owners access.
 	var owned []access.Belonging
 	for _, name := range names {
 		owner, err := records.ParseWho(name)
-		if err != nil || !owners.Has(owner) { // what is no account, such as the server itself, does not leave
+		if err != nil || !owners.Has(owner) { // an owner that is not an account, such as the server, never leaves
 			continue
 		}
 		found, err := readRecords(ctx, tx, `org = $1 AND owner = $2 ORDER BY name`, org, name)
@@ -61,7 +61,7 @@ func (x *record) belonging() access.Belonging {
 	needs, _ := x.needs()
 	b := access.Belonging{Kind: "automation", ID: x.id, Name: x.Name, Owner: x.owner.Principal, Needs: rbac.Of(needs...), NeedsAll: true,
 		Idle: x.Paused && x.reason != errs.Message(errOwnerGone)}
-	b.Uses = b.Needs | reads
+	b.Uses = b.Needs | readPermissions
 	if x.Report != "" {
 		b.Kind = "report"
 	}

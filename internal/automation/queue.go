@@ -30,10 +30,10 @@ const (
 type step struct {
 	run        // as it will be after the step
 	automation *record
-	size       int // how many devices it counts as
+	size       int // how much of a batch it uses, in devices
 
 	store   func(*store.Tx, *run) error // nil if there is nothing to do
-	deliver func(context.Context) error // nil, or what follows the transaction
+	deliver func(context.Context) error // called after the transaction; may be nil
 }
 
 // advanceQueues gives each organisation that has runs one transaction.
@@ -42,7 +42,7 @@ func (s *Service) advanceQueues(ctx context.Context) error {
 	for _, org := range orgs {
 		ctx := iam.ForOrg(ctx, org)
 		failure := s.advance(ctx, org, runsAtOnce)
-		if failure != nil { // do the runs before the one that has failed, and let that end by itself
+		if failure != nil { // retry the first run alone, so that a failing run is isolated
 			failure = s.advance(ctx, org, 1)
 		}
 		if failure != nil {
@@ -81,7 +81,7 @@ func (s *Service) advance(ctx context.Context, org auth.OrgID, limit int) error 
 	return s.commit(ctx, step{run: runs[0], automation: steps[0].automation})
 }
 
-// commit stores what some steps do together with their runs' progress. This is the commit point.
+// commit stores the actions of some steps together with the progress of their runs. This is the commit point.
 func (s *Service) commit(ctx context.Context, steps ...step) error {
 	err := s.cfg.DB.Update(ctx, func(tx *store.Tx) error {
 		for _, st := range steps {
@@ -123,7 +123,7 @@ func (s *Service) prepare(ctx context.Context, r run) (step, error) {
 		return step{}, err
 	}
 	now := s.now()
-	// The runs of an automation with UntilCleared end with the alarm's present state, which is right however late it comes.
+	// With UntilCleared, the last run sends the alarm's present state. That is correct even when it is late.
 	late := now.Sub(cmp.Or(r.Stepped, r.Due)) > x.Grace() && (x.UntilCleared == "" || r.Cause == ByHand && !r.Remembered)
 	switch {
 	case !r.Due.After(s.cfg.Restored(r.org)):
@@ -152,15 +152,15 @@ func (s *Service) prepareAction(ctx context.Context, st *step) error {
 	}
 	before := *st
 	refusal := s.prepareSelected(ctx, st)
-	if !isRefusal(refusal) || !st.owesOff() {
+	if !isRefusal(refusal) || !st.mustSwitchOff() {
 		return refusal
 	}
-	// What it has switched on still needs its "off", even if its group has been deleted.
-	owes, err := st.automation.hasSwitchedOn(ctx, s.cfg.DB, nil)
+	// The devices that it has switched on still need their "off", even if its group has been deleted.
+	someOn, err := st.automation.hasSwitchedOn(ctx, s.cfg.DB, nil)
 	if err != nil {
 		return err
 	}
-	if !owes {
+	if !someOn {
 		return refusal
 	}
 	*st = before
@@ -168,7 +168,7 @@ func (s *Service) prepareAction(ctx context.Context, st *step) error {
 	return s.prepareSwitchOff(ctx, st)
 }
 
-// prepareSelected deals with the next of the devices or the contacts that the automation's definition chooses.
+// prepareSelected prepares a step for the next devices or contacts that the automation's definition selects.
 func (s *Service) prepareSelected(ctx context.Context, st *step) error {
 	x := st.automation
 	owner, err := s.ownerRights(ctx, x)
@@ -191,7 +191,7 @@ func (s *Service) prepareSelected(ctx context.Context, st *step) error {
 	if err := s.prepareDevices(ctx, st, owner, targets, batch.Devices); err != nil {
 		return err
 	}
-	if batch.Done && st.owesOff() {
+	if batch.Done && st.mustSwitchOff() {
 		st.Remembered, err = x.hasSwitchedOn(ctx, s.cfg.DB, batch.Devices)
 		if err != nil {
 			return err
@@ -223,7 +223,7 @@ func (s *Service) prepareDevices(ctx context.Context, st *step, owner rights, ta
 	return s.prepareState(ctx, st, targets, names)
 }
 
-// targetsOf returns the devices of a run. The result never stands for all devices by being empty.
+// targetsOf returns the devices of a run. It never returns an empty selector, which would mean all devices.
 func (s *Service) targetsOf(ctx context.Context, st *step, owner rights) (targets selector.Selector, err error) {
 	if !st.automation.actsOnAlarmDevice() {
 		targets = st.automation.selector()
@@ -260,7 +260,7 @@ func (s *Service) nextBatch(ctx context.Context, st *step, owner rights, targets
 
 func (s *Service) prepareCommands(ctx context.Context, st *step, owner rights, names []records.DeviceName) error {
 	x := st.automation
-	request := x.commandRequest(st.half())
+	request := x.commandRequest(st.contentCause())
 	if st.Remembered { // the selector does not describe these, so each gets an audit record
 		request.Group, request.Type, request.Where = "", "", ""
 	}
@@ -280,7 +280,7 @@ func (s *Service) prepareCommands(ctx context.Context, st *step, owner rights, n
 
 func (s *Service) prepareState(ctx context.Context, st *step, targets selector.Selector, names []records.DeviceName) error {
 	x := st.automation
-	patch, err := document.Parse(x.content(st.half()))
+	patch, err := document.Parse(x.content(st.contentCause()))
 	if err != nil {
 		return err
 	}
@@ -306,7 +306,7 @@ func (s *Service) prepareState(ctx context.Context, st *step, targets selector.S
 				return err
 			}
 		}
-		if r.half() == ByClear {
+		if r.contentCause() == ByClear {
 			return x.noteSwitched(ctx, tx, r, names)
 		}
 		return x.noteSwitched(ctx, tx, r, without(names, slices.Collect(maps.Keys(refused))))

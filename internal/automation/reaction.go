@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A reaction is what one automation does about some changes of alarms.
+// A reaction is one automation's response to some changes of alarms.
 type reaction struct {
 	automation *record
 	reactionKind
@@ -21,15 +21,15 @@ type reaction struct {
 	merged  int // how many changes get no run of their own
 }
 
-// A reactionKind is what the changes of one reaction have in common.
+// A reactionKind has the properties that all changes of one reaction share.
 type reactionKind struct {
 	firing     bool
 	superseded bool // the alarm has changed again since, so this must come first
 	old        bool // the queue will record it as missed
 }
 
-// alarmRights returns whose alarms trigger x. If it cannot run, those are all, so that a failed run tells of it.
-// But they are none for a personal one, whose owner must not learn when the alarms of others change.
+// alarmRights returns the devices whose alarms trigger x. If the owner may read no alarms, all devices count, so that a failed run
+// reports the problem. For a personal automation none count then: its owner must not learn when the alarms of others change.
 func (s *Service) alarmRights(ctx context.Context, x *record) (rights, error) {
 	owner, err := s.rightsFor(ctx, x.owner.Actor(), x.org, &x.Definition)
 	if !isRefusal(err) {
@@ -55,7 +55,7 @@ func (s *Service) reactionsOf(ctx context.Context, x *record, owner rights, chan
 		due := c.at
 		kind.old = !due.After(s.cfg.Restored(x.org))
 		if !kind.old {
-			due = later(due, c.limit.opens())
+			due = later(due, c.limit.nextAllowed())
 			kind.old = x.UntilCleared == "" && s.now().Sub(due) > x.Grace()
 		}
 		i := slices.IndexFunc(all, func(r reaction) bool { return r.reactionKind == kind })
@@ -117,7 +117,7 @@ func (s *Service) react(ctx context.Context, tx *store.Tx, r reaction, now time.
 	}
 	x.firing = r.firing
 	if x.next.IsZero() {
-		x.next = later(now, x.limit.opens())
+		x.next = later(now, x.limit.nextAllowed())
 		x.limit.take(x.next)
 	}
 	if err := x.writeState(ctx, tx, now); err != nil || x.next.Sub(now) < time.Second {

@@ -22,16 +22,16 @@ type record struct {
 	namespace string
 	owner     iam.StoredActor
 	reason    string    // why it is paused, if no person did that
-	changed   time.Time // differs after each change by a person, and so tells a background step that it is out of date
+	changed   time.Time // differs after each change by a person, so a background step can detect that it is out of date
 	damaged   bool      // its body cannot be read
 
 	next time.Time // when a run is to be queued
-	// These are for one that an alarm triggers, and that does not act on the alarm's device. See alarms.go.
+	// These are used if an alarm triggers the automation, and it does not act on the alarm's device. See alarms.go.
 	firing bool
 	limit  rateLimit
 }
 
-// A body is the sealed part of a record. It pins what the definition names, since a name can pass to another thing.
+// A body is the sealed part of a record. It identifies the definition's group and dashboard, since their names can be reused.
 type body struct {
 	Definition
 	GroupCreated int64  `json:"group_created,omitempty"`
@@ -42,8 +42,8 @@ type body struct {
 	TakenOver bool `json:"taken_over,omitempty"`
 }
 
-// isPersonal reports whether x would mean something else with another owner: that of an account which is
-// limited to groups, or a report to oneself. Such ones have their own names, and are never taken over.
+// isPersonal reports whether x would mean something else with another owner. That holds if its owner is limited to groups,
+// or if it is a report to its owner. Personal automations have their own namespace, and are never taken over.
 func (x *record) isPersonal() bool { return x.namespace != "" }
 
 // actsOnAlarmDevice reports whether each run of x is for the devices whose alarms have changed.
@@ -56,7 +56,7 @@ func (x *record) ownerName() string { return accountName(x.owner.Principal) }
 // accountName returns KIND:ID.
 func accountName(p auth.Principal) string { return p.Kind.String() + ":" + p.ID }
 
-// plan sets the next time of a schedule to its first after another.
+// plan sets x.next to the first time of its schedule after a given time.
 func (x *record) plan(after time.Time) {
 	x.next = time.Time{}
 	times, err := schedule.Parse(x.Spec)
@@ -71,7 +71,7 @@ func (x *record) scan(row store.Scanner) error {
 	var name, rights, definition string
 	var paused bool
 	err := row.Scan(&x.org, &x.id, &name, &x.namespace, &rights, sealed.AutomationDefinition.Into(&definition, &x.org, &x.id),
-		&paused, &x.reason, store.Time(&x.changed), store.Time(&x.next), &x.firing, store.Time(&x.limit.rested))
+		&paused, &x.reason, store.Time(&x.changed), store.Time(&x.next), &x.firing, store.Time(&x.limit.refilled))
 	if err != nil {
 		return err
 	}
@@ -161,6 +161,6 @@ func (x *record) writeState(ctx context.Context, tx *store.Tx, now time.Time) er
 	const q = `UPDATE automation SET paused = $3, reason = $4, changed_at = $5, next_at = $6, planned_at = $7, firing = $8, rested_at = $9
 		WHERE org = $1 AND id = $2`
 	err := store.Exec(ctx, tx, q, x.org, x.id, x.Paused, x.reason, x.changed.UnixMicro(),
-		store.MicrosOrZero(x.next), now.UnixMicro(), x.firing, store.MicrosOrZero(x.limit.rested))
+		store.MicrosOrZero(x.next), now.UnixMicro(), x.firing, store.MicrosOrZero(x.limit.refilled))
 	return errs.While("store an automation's state", err)
 }

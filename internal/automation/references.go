@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// ownRights is why no reference of an automation grants access.
+// ownRights explains why the references of an automation grant no access.
 const ownRights = "a run has its owner's rights"
 
 // references are the columns and fields of an automation that name other things.
@@ -51,7 +51,7 @@ func usesOf(targets func(*record) []string) resource.UsesFunc {
 			return nil, err
 		}
 		for _, x := range found {
-			dependent := resource.Dependent{Noun: "automation", Name: x.Name, Section: "automations", Read: toSeeAll.String(), Owner: x.ownerName()}
+			dependent := resource.Dependent{Noun: "automation", Name: x.Name, Section: "automations", Read: seeAllPermissions.String(), Owner: x.ownerName()}
 			if x.Report != "" {
 				dependent.Noun = "report"
 			}

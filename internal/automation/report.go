@@ -44,7 +44,7 @@ func (s *Service) recipient(ctx context.Context, x *record, name string) (*alert
 // prepareReport queues the e-mails for the next recipients. Package alert sends and retries them, and calls writeReport.
 func (s *Service) prepareReport(ctx context.Context, st *step) error {
 	x := st.automation
-	if err := s.examine(ctx, x); err != nil {
+	if err := s.checkRunnable(ctx, x); err != nil {
 		return err
 	}
 	names := x.recipientNames()
@@ -77,7 +77,7 @@ func (s *Service) prepareReport(ctx context.Context, st *step) error {
 	return nil
 }
 
-// writeReport is alert.Service.WriteReport. It reads only what both the owner and the recipient may see now.
+// writeReport is alert.Service.WriteReport. It reads only the data that both the owner and the recipient may see now.
 func (s *Service) writeReport(ctx context.Context, id string, to *alert.Recipient) (none mailqueue.Content, _ []mail.File, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
@@ -86,7 +86,7 @@ func (s *Service) writeReport(ctx context.Context, id string, to *alert.Recipien
 		return none, nil, err
 	}
 	reader := x.owner.Actor()
-	// Whose alarms the recipient gets is for Excludes to say, so the ceiling leaves the owner's right to them as it is.
+	// Excludes decides which alarms the recipient gets, so the ceiling does not limit the owner's right to read alarms.
 	reader.Ceiling = new(append(to.ReadingRights(), rbac.Rights{Set: rbac.Of(rbac.AlertRead)}))
 	report, err := s.cfg.Dashboards.Report(ctx, reader, x.org, dashboard.ReportRequest{
 		Dashboard:    x.Dashboard,
@@ -112,7 +112,7 @@ func (s *Service) writeReport(ctx context.Context, id string, to *alert.Recipien
 	return content, files, nil
 }
 
-// reportOf returns the automation of a run whose e-mails may still be sent, and when that was due in its zone.
+// reportOf returns the automation of a run whose e-mails may still be sent, and the run's due time in the automation's zone.
 func (s *Service) reportOf(ctx context.Context, org auth.OrgID, id string) (x *record, due time.Time, _ error) {
 	runs, err := readRuns(ctx, s.cfg.DB, `org = $1 AND id = $2`, org, id)
 	switch {
@@ -141,7 +141,7 @@ func (s *Service) reportOf(ctx context.Context, org auth.OrgID, id string) (x *r
 
 var notInFileName = regexp.MustCompile(`[^\pL\pN]+`)
 
-// periodNames returns what a report's period is called in its text, and in the names of its files.
+// periodNames returns the names of a report's period, for its text and for its files.
 func periodNames(p dashboard.Period, unit string) (words, stamp string) {
 	const date = "2 January 2006"
 	first, last := p.From, p.To.Add(-time.Second)

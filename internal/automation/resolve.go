@@ -23,8 +23,8 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
 )
 
-// resolve checks a definition against the organisation and the rights of a, and returns it as a's automation.
-// old is the one that it replaces, or the zero record.
+// resolve checks a definition against the organisation and the actor's rights, and returns an automation that the actor owns.
+// old is the automation that it replaces, or the zero record.
 func (s *Service) resolve(ctx context.Context, a iam.Actor, org auth.OrgID, d Definition, old *record) (*record, error) {
 	d.Devices, d.To = iam.Tidy(d.Devices), iam.Tidy(d.To)
 	if err := checkUndelegated(a); err != nil {
@@ -72,8 +72,8 @@ func (s *Service) resolve(ctx context.Context, a iam.Actor, org auth.OrgID, d De
 	return x, s.tryAction(ctx, a, x, r, targets)
 }
 
-// checkNames takes the place of the rest of resolve in the comparison of a configuration file.
-// The same file may create the things that x names, and only the transaction of the dry run has those.
+// checkNames replaces the remaining checks of resolve while a configuration file is compared with the organisation.
+// The same file may create the things that x names, and they exist only in the transaction of the dry run.
 func (x *record) checkNames(ctx context.Context, tx *store.Tx) error {
 	for _, names := range []struct {
 		what, query string
@@ -120,7 +120,7 @@ func (s *Service) resolveRule(ctx context.Context, a iam.Actor, x *record, r rig
 }
 
 func (s *Service) resolveTargets(ctx context.Context, x *record, r rights) error {
-	if !resource.IsImporting(ctx) && !resource.IsApplying(ctx) { // those may come before the devices
+	if !resource.IsImporting(ctx) && !resource.IsApplying(ctx) { // an import or a file may create the devices later
 		if err := r.targets.CheckCondition(ctx, s.cfg.DB, x.Where); err != nil {
 			return err
 		}
@@ -142,7 +142,7 @@ func (s *Service) resolveTargets(ctx context.Context, x *record, r rights) error
 	})
 }
 
-// tryAction looks at the first targets, so that a mistake shows now rather than at night.
+// tryAction checks the action against the first targets, so that a mistake is reported now rather than at the first run.
 // It refuses a command that none of them can get, and warns of lesser problems.
 func (s *Service) tryAction(ctx context.Context, a iam.Actor, x *record, r rights, targets selector.Selector) error {
 	first, err := s.walk(r, targets).First(ctx, 1)

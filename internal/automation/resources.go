@@ -73,7 +73,7 @@ func ended(x resource.Object) bool {
 	return x.Has("once") && x.Decode(&spec) == nil && hasEnded(spec, time.Now())
 }
 
-// Ways returns how containment stops automations.
+// Ways returns the handlers with which package containment stops automations.
 func (s *Service) Ways() containment.Ways {
 	setDisabled := func(ctx context.Context, a iam.Actor, org auth.OrgID, id string, disabled bool) error {
 		ctx = iam.ForOrg(ctx, org)

@@ -16,14 +16,14 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// rights are what somebody may do with the things that a definition needs, at one moment.
+// rights are an account's present permissions, as far as a definition needs them.
 type rights struct {
 	targets devices.Reach // the devices that it can act on, or report
 	alarms  devices.Reach // those whose alarms trigger it
 	limited bool          // one of its permissions is for some groups only
 }
 
-// needs returns the permissions that it takes to do by hand what d does. The first decides which devices it reaches.
+// needs returns the permissions that a person would need for the action of d. The first decides which devices it reaches.
 func (d *Definition) needs() ([]rbac.Permission, rbac.Scope) {
 	var needs []rbac.Permission
 	scope := rbac.SomeDevices
@@ -43,7 +43,7 @@ func (d *Definition) needs() ([]rbac.Permission, rbac.Scope) {
 	return needs, scope
 }
 
-// rightsFor checks that a could do by hand what d does.
+// rightsFor checks that the actor could perform the action of d manually.
 func (s *Service) rightsFor(ctx context.Context, a iam.Actor, org auth.OrgID, d *Definition) (r rights, _ error) {
 	needs, scope := d.needs()
 	for i, p := range needs {
@@ -118,11 +118,11 @@ func (x *record) checkGroup(ctx context.Context, tx *store.Tx) error {
 	return nil
 }
 
-// toSeeAll is what it takes, in the whole organisation, to see the automations of others:
-// they hold payloads, desired values, and the names of rules and contacts.
-var toSeeAll = rbac.Of(rbac.CommandReceive, rbac.EventReceive, rbac.AlertRead)
+// seeAllPermissions are needed, for the whole organisation, to see the automations of others.
+// Those contain payloads, desired values, and the names of rules and contacts.
+var seeAllPermissions = rbac.Of(rbac.CommandReceive, rbac.EventReceive, rbac.AlertRead)
 
-// visibleOwner admits whoever could own an automation. It returns whose automations a sees, or "" for everybody's.
+// visibleOwner returns the owner whose automations the actor may see, or "" for all. It refuses an actor who could own none.
 func (s *Service) visibleOwner(ctx context.Context, a iam.Actor, org auth.OrgID) (string, error) {
 	err := s.cfg.Access.May(ctx, a, org, rbac.EventReceive, rbac.SomeDevices)
 	if errs.CodeOf(err) == errs.Denied {
@@ -132,14 +132,14 @@ func (s *Service) visibleOwner(ctx context.Context, a iam.Actor, org auth.OrgID)
 		return "", err
 	}
 	allowed, err := s.cfg.Access.AllowedForAll(ctx, a, org)
-	if err != nil || allowed.Covers(toSeeAll) {
+	if err != nil || allowed.Covers(seeAllPermissions) {
 		return "", err
 	}
 	return accountName(a.Principal), checkUndelegated(a)
 }
 
-// find returns the automation that a means by an ID or a name. The organisation's comes before a's personal one,
-// and that before those of others.
+// find returns the automation with an ID or a name. For a name it prefers the organisation's automation,
+// then the actor's personal one, and then the personal one of another account.
 func (s *Service) find(ctx context.Context, a iam.Actor, org auth.OrgID, name string) (*record, error) {
 	only, err := s.visibleOwner(ctx, a, org)
 	if err != nil {
@@ -165,7 +165,7 @@ func (s *Service) find(ctx context.Context, a iam.Actor, org auth.OrgID, name st
 	return &found[0], nil
 }
 
-// mayManage checks that a, who sees x, may pause, resume, start or delete it.
+// mayManage checks that the actor may pause, resume, start or delete x. The caller has checked that the actor may see it.
 func (s *Service) mayManage(ctx context.Context, a iam.Actor, x *record) error {
 	switch {
 	case x.ownerName() == accountName(a.Principal) && !a.Scoped:
@@ -189,7 +189,7 @@ func (s *Service) findToManage(ctx context.Context, a iam.Actor, org auth.OrgID,
 	return x, s.mayManage(ctx, a, x)
 }
 
-// checkUndelegated refuses an application that works in a person's name. Its automations would outlast her consent.
+// checkUndelegated refuses an application that works in a person's name. Its automations would outlast that person's consent.
 func checkUndelegated(a iam.Actor) error {
 	if a.MayStandBehind() != nil {
 		return errs.E(errs.Denied, "an application that acts on your behalf cannot have automations; use your own session, or an API key")

@@ -42,7 +42,7 @@ const (
 	Stopped = "stopped"
 )
 
-// What a run counts, besides the other statuses of commands.
+// The statuses that a run counts, besides the other statuses of commands.
 const (
 	statusSet    = "set"
 	statusMailed = "mailed"
@@ -50,7 +50,7 @@ const (
 	statusFailed = string(command.Failed)
 )
 
-// A Run is one time that an automation was due. Its JSON is the API's.
+// A Run is one execution of an automation. The API uses its JSON.
 type Run struct {
 	ID        string         `json:"id"`
 	Cause     string         `json:"cause" enum:"schedule,raised,cleared,manual"`
@@ -69,7 +69,7 @@ type run struct {
 	progress
 	org            auth.OrgID
 	id, automation string
-	turn           int64     // its place in the queue, which is about its due time in microseconds; 0 once it has left that
+	turn           int64     // its place in the queue, roughly its due time in microseconds; 0 once it has left the queue
 	check          time.Time // when to count its commands or e-mails again; zero: never
 	version        int64     // counts its writes
 	mailError      string    // why one of its e-mails has failed, if they were just counted
@@ -78,7 +78,7 @@ type run struct {
 // progress is the part of a run that no query needs.
 type progress struct {
 	Cause   string    `json:"cause"`
-	Cleared bool      `json:"cleared,omitempty"` // a run by hand does what follows the end of an alarm
+	Cleared bool      `json:"cleared,omitempty"` // a manual run that acts as if the alarm had cleared
 	Due     time.Time `json:"due"`
 	Started time.Time `json:"started,omitzero"`
 	Stepped time.Time `json:"stepped,omitzero"` // when its last batch was done
@@ -106,8 +106,8 @@ func (x *record) newRun(cause string, due time.Time) *run {
 	return &run{progress: progress{Cause: cause, Due: due.UTC()}, org: x.org, id: id, automation: x.id, turn: due.UnixMicro()}
 }
 
-// half returns the cause whose payload or state r has.
-func (r *run) half() string {
+// contentCause returns the cause that decides which payload or state r sends.
+func (r *run) contentCause() string {
 	if r.Cleared {
 		return ByClear
 	}
@@ -143,7 +143,7 @@ func (r *run) shown() Run {
 	return Run{ID: r.id, Cause: r.Cause, Due: r.Due, Started: r.Started, State: r.state(), Summary: r.summary(), Counts: r.Counts, Broadcast: r.Broadcast}
 }
 
-// add counts n more with a status. Copies of r keep their counts.
+// add increases the count of a status by n. It does not change the counts of copies of r.
 func (r *run) add(status string, n int) {
 	if n == 0 {
 		return
@@ -154,7 +154,7 @@ func (r *run) add(status string, n int) {
 	r.Counts = counts
 }
 
-// leaveQueue ends the work on r. Its commands or e-mails are followed from then on.
+// leaveQueue ends the work on r. From then on, checkOutcomes tracks its commands or e-mails.
 func (r *run) leaveQueue(now time.Time) {
 	r.turn, r.Baseline = 0, fleetwalk.Baseline{}
 	r.Cursor = records.DeviceName{} // the device may be erased
@@ -206,7 +206,7 @@ func (s *Service) insertRun(ctx context.Context, tx *store.Tx, r *run, targets [
 	return nil
 }
 
-// noteDevice lists a device with r, unless it was deleted.
+// noteDevice adds a device to the results of r, unless the device was deleted.
 func (r *run) noteDevice(ctx context.Context, tx *store.Tx, d records.DeviceName, problem string) error {
 	const q = `INSERT INTO automation_run_device (org, run, type, device, problem)
 		SELECT d.org, CAST($2 AS TEXT), d.type, d.id, CAST($5 AS TEXT)` + records.FromDevices + `AND d.type = $3 AND d.id = $4
@@ -248,7 +248,7 @@ func (r *run) audit(ctx context.Context, tx *store.Tx, x *record) error {
 	detail := map[string]any{"name": x.Name, "run": r.id, "cause": r.Cause, "action": x.actionField()}
 	if r.Started.IsZero() {
 		detail["state"] = r.Ending
-		return self.Record(ctx, tx, x.org, "automation.skip", x.id, detail)
+		return systemActor.Record(ctx, tx, x.org, "automation.skip", x.id, detail)
 	}
 	if !x.selector().IsZero() && !r.Remembered {
 		detail["devices"] = x.selector().String()
@@ -261,7 +261,7 @@ func (s *Service) alertRun(ctx context.Context, tx *store.Tx, x *record, r *run)
 		why := strings.TrimSuffix(r.summary()+"; "+r.mailError, "; ")
 		return s.raise(ctx, tx, x, "automation.failed", "has failed ("+why+"). Its run "+r.id+" has the details")
 	}
-	// An outage hits all automations at once, so those of one owner share an alert.
+	// An outage affects all automations at once, so the automations of one owner share an alert.
 	summary := "The automation " + safetext.Quote(x.Name) + " has missed a run, and others of its owner may have: " + r.Note + "."
 	return s.cfg.Alerts.RaiseIn(ctx, tx, x.alert("automation.missed", x.ownerName(), summary))
 }

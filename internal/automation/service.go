@@ -28,11 +28,11 @@ import (
 // outage is what callers see when the store fails.
 const outage errs.Outage = "automations are unavailable; try again"
 
-// maxIdle bounds a wait, since timers follow neither a clock that is set nor a computer that sleeps.
+// maxIdle bounds a wait, since timers notice neither a change of the clock nor a suspended computer.
 const maxIdle = 30 * time.Second
 
-// self is the actor of what no owner does.
-var self = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "automation"}}
+// systemActor is recorded for the actions that no owner performs.
+var systemActor = iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "automation"}}
 
 // Config names what a Service is built on.
 type Config struct {
@@ -76,7 +76,7 @@ func New(c Config) *Service {
 	return s
 }
 
-// Run does what is due until ctx ends. In a cluster, only the leader calls it.
+// Run executes the runs that are due, until ctx ends. In a cluster, only the leader calls it.
 func (s *Service) Run(ctx context.Context) {
 	retry := sleep.Backoff{Min: time.Second, Max: 10 * time.Second}
 	var running sync.WaitGroup
@@ -103,7 +103,7 @@ func (s *Service) until(ctx context.Context, queries ...string) func(background.
 		for _, q := range queries {
 			due, err := store.Column[int64](store.ForAll(ctx), s.cfg.DB, q)
 			if err != nil {
-				return time.Second // the job meets the error too, and logs it
+				return time.Second // the job gets the same error, and logs it
 			}
 			if len(due) > 0 {
 				wait = min(wait, time.UnixMicro(due[0]).Sub(s.now()))
@@ -124,13 +124,13 @@ func (s *Service) work(ctx context.Context) error {
 // now returns the time as precisely as it is stored.
 func (s *Service) now() time.Time { return s.cfg.Now().UTC().Truncate(time.Microsecond) }
 
-// isRefusal reports whether err is an answer, rather than a failure that a retry may cure.
+// isRefusal reports whether err is final, rather than a temporary failure that is worth a retry.
 func isRefusal(err error) bool {
 	code := errs.CodeOf(err)
 	return err != nil && code != errs.Internal && code != errs.Unavailable && !errors.Is(err, records.ErrRestoring)
 }
 
-// alert returns an alert that the owner of x is told of, if that is a person. Alerts with the same rule and subject are merged,
+// alert returns an alert that notifies the owner of x, if that is a person. Alerts with the same rule and subject are merged,
 // and then only the first is sent. So the automations of two owners must not share a subject.
 func (x *record) alert(rule, subject, summary string) alert.Alert {
 	a := alert.Alert{Org: x.org, Rule: rule, Subject: subject, Summary: summary}
@@ -140,7 +140,7 @@ func (x *record) alert(rule, subject, summary string) alert.Alert {
 	return a
 }
 
-// raise stores an alert about an automation. An account's personal ones share theirs, so that a customer cannot flood the list.
+// raise stores an alert about an automation. An account's personal automations share one, so that a customer cannot flood the list.
 func (s *Service) raise(ctx context.Context, tx *store.Tx, x *record, rule, news string) error {
 	subject := "automation:" + x.Name
 	switch {

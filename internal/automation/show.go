@@ -22,7 +22,7 @@ import (
 // nextShown is how many of its next times an automation shows.
 const nextShown = 5
 
-// An Automation is a Definition with its owner and its state. Its JSON is the API's.
+// An Automation is a Definition with its owner and its state. The API uses its JSON.
 type Automation struct {
 	ID string `json:"id"`
 	Definition
@@ -49,7 +49,7 @@ func (s *Service) Get(ctx context.Context, a iam.Actor, org auth.OrgID, name str
 	return s.show(ctx, a, x)
 }
 
-// List returns a page of the automations that a sees, by name.
+// List returns a page of the automations that the actor may see, sorted by name.
 func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, page iam.Page) (_ []Automation, next string, _ error) {
 	ctx = iam.ForOrg(ctx, org)
 	only, err := s.visibleOwner(ctx, a, org)
@@ -84,7 +84,7 @@ func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, page ia
 }
 
 func (s *Service) show(ctx context.Context, a iam.Actor, x *record) (Automation, error) {
-	problem := s.examine(ctx, x)
+	problem := s.checkRunnable(ctx, x)
 	if problem != nil && !isRefusal(problem) {
 		return Automation{}, outage.Wrap(problem)
 	}
@@ -118,8 +118,8 @@ func (s *Service) show(ctx context.Context, a iam.Actor, x *record) (Automation,
 	return shown, outage.Wrap(err)
 }
 
-// examine returns a refusal if x cannot run. It also gives x the present name of its dashboard.
-func (s *Service) examine(ctx context.Context, x *record) error {
+// checkRunnable returns a refusal if x cannot run. It also updates the name of the dashboard in x.
+func (s *Service) checkRunnable(ctx context.Context, x *record) error {
 	if x.Report != "" {
 		name, err := s.cfg.Dashboards.NameOf(ctx, x.org, x.Dashboard)
 		if isRefusal(err) {

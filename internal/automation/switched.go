@@ -36,7 +36,7 @@ const staysOn = "it stays switched on"
 // switchedID returns the ID of the row that has the devices which x has switched on.
 func (x *record) switchedID() string { return iam.Behind + x.id }
 
-// switchedOn returns the first of the devices that x has switched on, after a name.
+// switchedOn returns a page of the devices that x has switched on.
 func (x *record) switchedOn(ctx context.Context, from store.Viewer, after records.DeviceName, limit int) ([]records.DeviceName, error) {
 	const q = `SELECT type, device FROM automation_run_device WHERE org = $1 AND run = $2 AND (type, device) > ($3, $4) ORDER BY type, device LIMIT $5`
 	fields := func(d *records.DeviceName) []any { return []any{&d.Type, &d.ID} }
@@ -48,7 +48,7 @@ func (x *record) countSwitchedOn(ctx context.Context, from store.Viewer) (int, e
 	return store.Value[int](ctx, from, `SELECT COUNT(*) FROM automation_run_device WHERE org = $1 AND run = $2`, x.org, x.switchedID())
 }
 
-// hasSwitchedOn reports whether x has switched on any device besides some.
+// hasSwitchedOn reports whether x has switched on any device other than the given ones.
 func (x *record) hasSwitchedOn(ctx context.Context, from store.Viewer, besides []records.DeviceName) (bool, error) {
 	first, err := x.switchedOn(ctx, from, records.DeviceName{}, len(besides)+1)
 	return len(without(first, besides)) > 0, err
@@ -93,16 +93,16 @@ func (x *record) noteSwitched(ctx context.Context, tx *store.Tx, r *run, names [
 	switch {
 	case x.UntilCleared == "":
 		return nil
-	case r.half() == ByClear:
+	case r.contentCause() == ByClear:
 		return x.forget(ctx, tx, names)
 	}
 	return x.remember(ctx, tx, names)
 }
 
-// owesOff reports whether the run must reach all devices that its automation has switched on.
-func (st *step) owesOff() bool {
+// mustSwitchOff reports whether the run must reach all devices that its automation has switched on.
+func (st *step) mustSwitchOff() bool {
 	x := st.automation
-	return x.UntilCleared != "" && st.half() == ByClear && !x.actsOnAlarmDevice()
+	return x.UntilCleared != "" && st.contentCause() == ByClear && !x.actsOnAlarmDevice()
 }
 
 // newSwitchOff returns a run for only the devices that x has switched on.
@@ -159,7 +159,7 @@ func (s *Service) prepareRemembered(ctx context.Context, st *step) error {
 	return nil
 }
 
-// reachedAmong returns those of up to a batch of devices that the owner may act on.
+// reachedAmong returns the devices that the owner may act on. names must fit into one batch.
 func (s *Service) reachedAmong(ctx context.Context, owner rights, names []records.DeviceName) ([]records.DeviceName, error) {
 	if len(names) == 0 { // an empty selector would be all devices
 		return nil, nil
@@ -195,10 +195,10 @@ func (x *record) listAsLeftOn(ctx context.Context, tx *store.Tx, r *run) error {
 	return err
 }
 
-// leaveOn records that x sends no "off" for a reason, and tells the caller which devices stay on.
+// leaveOn records why x sends no "off", and warns the caller of the devices that stay on.
 func (s *Service) leaveOn(ctx context.Context, tx *store.Tx, x *record, reason string) error {
-	owes, err := x.hasSwitchedOn(ctx, tx, nil)
-	if err != nil || !owes {
+	someOn, err := x.hasSwitchedOn(ctx, tx, nil)
+	if err != nil || !someOn {
 		return err
 	}
 	r := s.newSwitchOff(x, "")
@@ -215,7 +215,7 @@ func (s *Service) leaveOn(ctx context.Context, tx *store.Tx, x *record, reason s
 	return s.updateRun(ctx, tx, x, *r)
 }
 
-// warnOfLeftOn tells the caller of the devices that r has listed as failed. Its automation may be about to be deleted, with r.
+// warnOfLeftOn warns the caller of the devices that r lists as failed, because r may be deleted with its automation next.
 func warnOfLeftOn(ctx context.Context, tx *store.Tx, x *record, r *run) error {
 	const named = 10
 	n := r.LeftOn + r.Counts[statusFailed]
@@ -231,7 +231,7 @@ func warnOfLeftOn(ctx context.Context, tx *store.Tx, x *record, r *run) error {
 	return nil
 }
 
-// switchOffForPause queues the "off" of an automation that tx pauses. One that was paused for a reason is not to act again.
+// switchOffForPause queues the "off" of an automation that tx pauses. If x.reason is set, the automation must not act again.
 func (s *Service) switchOffForPause(ctx context.Context, tx *store.Tx, x *record, refusal error) error {
 	switch {
 	case x.reason != "":
@@ -251,7 +251,7 @@ func warnOfSwitchOff(ctx context.Context, tx *store.Tx, x *record) {
 	iam.Warn(ctx, tx, "%q switches off the devices that it had switched on, even if their alarm still stands", x.Name)
 }
 
-// switchOffAndChange is change for an edit after which x can no longer switch off what it has switched on. It does that first,
+// switchOffAndChange is like change, for an edit after which x can no longer switch its devices off. So it switches them off first,
 // a batch in each transaction, and stops the runs of x. The edit commits with the last batch, so it never loses an "off".
 func (s *Service) switchOffAndChange(ctx context.Context, x *record, reason string, edit func(tx *store.Tx, current *record) error) error {
 	var refusal error // why nothing can be sent
@@ -276,9 +276,9 @@ func (s *Service) switchOffAndChange(ctx context.Context, x *record, reason stri
 			if unsent != nil {
 				return unsent
 			}
-			owes, err := x.hasSwitchedOn(ctx, tx, nil)
-			edited = !owes
-			if err != nil || owes {
+			someOn, err := x.hasSwitchedOn(ctx, tx, nil)
+			edited = !someOn
+			if err != nil || someOn {
 				return err
 			}
 			return edit(tx, current)
@@ -289,7 +289,7 @@ func (s *Service) switchOffAndChange(ctx context.Context, x *record, reason stri
 			}
 		}
 		switch {
-		case isRefusal(unsent) && refusal == nil: // as when a limit is reached, which must not keep anybody from the edit
+		case isRefusal(unsent) && refusal == nil: // such as a limit, which must not prevent the edit
 			refusal, edited = unsent, false
 		case err != nil:
 			return err
@@ -328,8 +328,8 @@ func (s *Service) storeSwitchOff(ctx context.Context, tx *store.Tx, st step, ref
 	return s.updateRun(ctx, tx, x, st.run)
 }
 
-// sweepSwitched reports the devices that a personal automation has switched on for their own alarms, and that have since left
-// its owner's reach. No run would: their alarms no longer trigger it, since the owner must not learn when those clear.
+// sweepSwitched reports the devices that a personal automation has switched on for their own alarms, and that its owner can no longer
+// reach. No run would report them: their alarms no longer trigger it, since the owner must not learn when those clear.
 func (s *Service) sweepSwitched(ctx context.Context) error {
 	q := `SELECT org, id FROM automation a WHERE namespace <> '' AND alarm_rule <> '' AND` + notRestoring +
 		fmt.Sprintf(`AND EXISTS (SELECT 1 FROM automation_run_device d WHERE d.org = a.org AND d.run = '%s' || a.id)`, iam.Behind)
@@ -368,7 +368,7 @@ func (s *Service) checkSwitched(ctx context.Context, org auth.OrgID, id string) 
 	}
 }
 
-// reportLost gives up some devices in a run of its own, which fails and so tells the owner.
+// reportLost gives up some devices in a run of its own. That run fails, which alerts the owner.
 func (s *Service) reportLost(ctx context.Context, x *record, lost []records.DeviceName) error {
 	if len(lost) == 0 {
 		return nil

@@ -28,14 +28,14 @@ func (w *world) leave(group, lamp string) {
 	w.check(w.cfg.Devices.ChangeGroupDevices(w.ctx(), w.owner, w.org, group, nil, []records.DeviceName{{Type: "lamp", ID: lamp}}))
 }
 
-// restart replaces the Service by one that knows only what is stored.
+// restart replaces the Service by a new one, which has only the stored state.
 func (w *world) restart() {
 	batch := w.batch
 	w.Service = New(w.cfg)
 	w.batch = batch
 }
 
-// warnings returns those of a request, and does what it has queued.
+// warnings returns the warnings of a request, and executes the runs that it has queued.
 func (w *world) warnings(request func(context.Context) error) string {
 	w.t.Helper()
 	ctx, list := warning.Collect(w.ctx())

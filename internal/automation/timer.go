@@ -16,7 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// runsAtOnce is how many runs one transaction deals with. Other changes, such as a revocation, wait for it.
+// runsAtOnce is how many runs one transaction handles. It is bounded because other changes, such as a revocation, must wait.
 const runsAtOnce = 100
 
 const nextTime = `SELECT next_at FROM automation WHERE next_at > 0 AND` + notRestoring + `ORDER BY next_at LIMIT 1`
@@ -78,8 +78,8 @@ func (s *Service) startSome(ctx context.Context, tx *store.Tx, org auth.OrgID, i
 	return nil
 }
 
-// dueRuns returns the runs for the times from x.next to now. Only the last time can be made up for, and one run
-// stands for all earlier ones. The queue decides whether the last is too late.
+// dueRuns returns the runs for the times from x.next to now. Only the last time can still be executed, and one run
+// represents all earlier ones. The queue decides whether the last is too late.
 func (x *record) dueRuns(now time.Time) []*run {
 	if x.Rule() != "" {
 		return []*run{x.newRun(causeOf(x.firing), x.next)}
@@ -100,7 +100,7 @@ func (x *record) dueRuns(now time.Time) []*run {
 	return runs
 }
 
-// sweep does the upkeep that no run waits for.
+// sweep does the maintenance that no run waits for.
 func (s *Service) sweep(ctx context.Context) error {
 	owners, err := s.namesByOrg(ctx, `SELECT org, MIN(id) FROM automation WHERE NOT paused AND`+notRestoring+`GROUP BY org, rights`)
 	for org, samples := range owners {
@@ -111,8 +111,8 @@ func (s *Service) sweep(ctx context.Context) error {
 	return errors.Join(err, s.replan(ctx), s.pruneAlarms(ctx), s.sweepSwitched(ctx))
 }
 
-// checkOwner pauses all automations that have the same owner as one, if that has gone. So a monthly one does not
-// fail weeks later, and none starts again when a former member returns.
+// checkOwner checks the owner of one automation. If that owner has gone, it pauses all of the owner's automations.
+// So a monthly one does not fail weeks later, and none starts again when a former member returns.
 func (s *Service) checkOwner(ctx context.Context, org auth.OrgID, id string) error {
 	sample, err := readRecord(ctx, s.cfg.DB, org, id)
 	if err != nil {
@@ -132,11 +132,11 @@ func (s *Service) checkOwner(ctx context.Context, org auth.OrgID, id string) err
 	leftOn := false
 	for _, x := range all {
 		names = append(names, safetext.Quote(x.Name))
-		owes, err := x.hasSwitchedOn(ctx, s.cfg.DB, nil)
+		someOn, err := x.hasSwitchedOn(ctx, s.cfg.DB, nil)
 		if err != nil {
 			return err
 		}
-		leftOn = leftOn || owes
+		leftOn = leftOn || someOn
 	}
 	summary := "The owner of these automations was removed or disabled, so they are paused: " + firstFew(names) + "."
 	if leftOn {
@@ -144,7 +144,7 @@ func (s *Service) checkOwner(ctx context.Context, org auth.OrgID, id string) err
 	}
 	for i := range all {
 		err := s.change(ctx, &all[i], func(tx *store.Tx, x *record) error {
-			if err := s.setPausedIn(ctx, tx, self, x, true, errs.Message(errOwnerGone), nil); err != nil {
+			if err := s.setPausedIn(ctx, tx, systemActor, x, true, errs.Message(errOwnerGone), nil); err != nil {
 				return err
 			}
 			return s.cfg.Alerts.RaiseIn(ctx, tx, x.alert("automation.stopped", x.ownerName(), summary))
@@ -164,7 +164,7 @@ func unlessRefusal(err error) error {
 }
 
 // replan corrects the next times that were computed while the clock was more than a day ahead.
-// A smaller step back is waited out, so that nothing runs twice.
+// After a smaller correction of the clock, the automation just waits, so that nothing runs twice.
 func (s *Service) replan(ctx context.Context) error {
 	all, err := readRecords(store.ForAll(ctx), s.cfg.DB, `planned_at > $1`, s.now().Add(24*time.Hour).UnixMicro())
 	if err != nil {

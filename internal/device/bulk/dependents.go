@@ -13,8 +13,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// usedAmongDeleted returns the devices that a job would delete, and that something refers to. Nobody waits
-// for the deletions themselves, so Begin warns of them. It starts from the references, which are few in any fleet.
+// usedAmongDeleted returns the devices that a job would delete, and that something refers to. Begin warns of them, because
+// the deletions happen in the background. It starts from the references, which are few in any fleet.
 func (s *Service) usedAmongDeleted(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJob) ([]records.DeviceName, error) {
 	if n.Action.Do != Delete && n.Action.Do != Erase {
 		return nil, nil
@@ -48,14 +48,14 @@ func (s *Service) usedAmongDeleted(ctx context.Context, a iam.Actor, org auth.Or
 	return s.matching(ctx, a, org, n.Filter, used)
 }
 
-// matching returns those of some devices that a filter finds.
+// matching returns the named devices that a filter finds.
 func (s *Service) matching(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter, names []records.DeviceName) (found []records.DeviceName, _ error) {
 	for _, name := range names {
 		if !strings.HasPrefix(name.ID, f.Prefix) {
 			continue
 		}
 		narrowed := f
-		narrowed.Type, narrowed.Prefix = name.Type, name.ID // of all with that prefix, it comes first
+		narrowed.Type, narrowed.Prefix = name.Type, name.ID // it is the first device with that prefix
 		rows, _, err := s.Find(ctx, a, org, narrowed, iam.Page{Limit: usualPage})
 		if err != nil {
 			return nil, err

@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Belongings returns how the running jobs of a leaver are listed and ended. The job of an API key goes on as long as that key does.
+// Belongings returns the handler that lists and ends the running jobs of a person who leaves. An API key's job lasts as long as the key.
 func (s *Service) Belongings() *access.Handler {
 	return &access.Handler{Read: rbac.Of(rbac.DeviceRead), List: listOwned, End: s.endOwned}
 }

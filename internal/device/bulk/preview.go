@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// Preview refuses what Begin would refuse, and otherwise returns the job's devices that exist. It changes nothing.
+// Preview makes the checks of Begin, and returns the job's devices that exist. It changes nothing.
 func (s *Service) Preview(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJob) (devices.Sample, error) {
 	chosen, err := s.prepare(ctx, a, org, &n)
 	if err != nil {
@@ -46,7 +46,7 @@ func (s *Service) prepare(ctx context.Context, a iam.Actor, org auth.OrgID, n *N
 		return chosen, errs.E(errs.Invalid, "this would take %d locks, and an organisation may have %d; disable the devices instead, or lock their type",
 			chosen.Count, records.MaxLocks)
 	}
-	switch n.Action.Do { // nobody waits for the changes themselves
+	switch n.Action.Do { // warn now, because the changes happen in the background
 	case Group:
 		s.Devices.WarnOfJoining(ctx, org, n.Action.Group, chosen)
 	case Delete, Erase:
@@ -99,7 +99,7 @@ func (s *Service) Choose(ctx context.Context, a iam.Actor, org auth.OrgID, n New
 	if err != nil {
 		return chosen, outage.Wrap(err)
 	}
-	if n.Filter.Group == "" { // the inventory is faster, but takes group:read for a group
+	if n.Filter.Group == "" { // the inventory is faster, but needs group:read for a group
 		return s.chooseFound(ctx, a, org, n.Filter)
 	}
 	err = selection.Each(ctx, s.DB, func(names []records.DeviceName) error {
@@ -112,7 +112,7 @@ func (s *Service) Choose(ctx context.Context, a iam.Actor, org auth.OrgID, n New
 // maxCounted bounds the devices that are counted page by page.
 const maxCounted = 20_000
 
-// chooseFound is Choose by way of Find.
+// chooseFound implements Choose with Find.
 func (s *Service) chooseFound(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter) (devices.Sample, error) {
 	var chosen devices.Sample
 	page := iam.Page{Limit: maxPage}

@@ -11,10 +11,10 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// A storedFilter is the column filter of a job.
+// A storedFilter is the content of a job's column "filter".
 type storedFilter struct {
 	Filter
-	// BySelector says that the job's position is that of a selector. Otherwise it is one of Find.
+	// BySelector says that the job's position is a cursor of package fleetwalk. Otherwise it is a cursor of Find.
 	BySelector bool               `json:",omitempty"`
 	Baseline   fleetwalk.Baseline `json:",omitzero"`
 }

@@ -74,7 +74,7 @@ func TestJobStopsWhenItsMakerLosesDevices(t *testing.T) {
 	}
 }
 
-// The server stops after some deletions, and before it has noted how far the job is.
+// The server stops after some deletions, and before it has stored the job's progress.
 func TestDeletionsBeforeACrashAreCounted(t *testing.T) {
 	w, ctx := newWorld(t, 30), t.Context()
 	j, err := w.Begin(ctx, root, ours, NewJob{Action: Action{Do: Delete}})

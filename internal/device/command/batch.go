@@ -13,7 +13,7 @@ import (
 )
 
 // A Batch is a part of a broadcast whose caller walks the devices itself, and stores the commands in its own
-// transaction. That lets it commit them together with its position.
+// transaction. That lets the caller commit them together with its cursor.
 type Batch struct {
 	s         *Service
 	sender    iam.Actor
@@ -27,8 +27,8 @@ type Batch struct {
 // Check checks a request's name, payload and expiry.
 func (r Request) Check() error { return r.completeContent() }
 
-// NewBatch drafts commands for devices that the caller has selected within reach, which is a's for command:publish.
-// They join the broadcast with an ID or, with "", begin one. r has no Devices, and its selector only describes the broadcast.
+// NewBatch drafts commands for devices that the caller has selected within reach, which is the actor's reach for command:publish.
+// They join the broadcast id, or begin a new one if id is "". r has no Devices, and its selector only describes the broadcast.
 // Without r.TTL they expire as their type declares, but within DefaultTTL.
 func (s *Service) NewBatch(
 	ctx context.Context, a iam.Actor, org auth.OrgID, reach devices.Reach, id string, r Request, names []records.DeviceName,
@@ -55,10 +55,10 @@ func (s *Service) NewBatch(
 	return b, err
 }
 
-// ID returns that of the broadcast.
+// ID returns the ID of the broadcast.
 func (b *Batch) ID() string { return b.broadcast.ID }
 
-// Refusals says why some of the devices cannot get the command. Store gives each of those a failed one.
+// Refusals says why some of the devices cannot get the command. Store records a failed command for each of them.
 func (b *Batch) Refusals() (all []error) {
 	for _, c := range b.commands {
 		if c.refusal != nil {
@@ -93,7 +93,7 @@ func (b *Batch) Store(ctx context.Context, tx *store.Tx) error {
 	if err != nil {
 		return err
 	}
-	return broadcast.admit(ctx, tx, stored)
+	return broadcast.addCommands(ctx, tx, stored)
 }
 
 // audit writes one record for a selector, and otherwise one for each device.

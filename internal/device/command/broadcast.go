@@ -34,11 +34,11 @@ type Broadcast struct {
 	Created time.Time
 	Expires time.Time      // of its last command to expire
 	Total   int            // commands so far
-	Counts  map[Status]int // of them
-	// AwaitingReply has those of the sent and the delivered ones whose device can reply.
+	Counts  map[Status]int // of those commands
+	// AwaitingReply counts the sent and the delivered commands whose device can reply.
 	AwaitingReply map[Status]int
 
-	// The migration explains these.
+	// The migration that creates the table explains these fields.
 	org              auth.OrgID
 	rights, position string
 	firstID, lastID  string
@@ -47,7 +47,7 @@ type Broadcast struct {
 	baseline         fleetwalk.Baseline
 }
 
-// A storedRequest is the column request of a broadcast.
+// A storedRequest is the content of a broadcast's column "request".
 type storedRequest struct {
 	Request
 	Baseline fleetwalk.Baseline `json:",omitzero"`
@@ -113,7 +113,7 @@ func (s *Service) newBroadcast(ctx context.Context, a iam.Actor, org auth.OrgID,
 	return b, nil
 }
 
-// insert stores b, unless it is stored.
+// insert stores b, unless it is stored already.
 func (b Broadcast) insert(ctx context.Context, tx *store.Tx) error {
 	request, err := json.Marshal(storedRequest{Request: b.Request, Baseline: b.baseline})
 	if err != nil {
@@ -136,8 +136,8 @@ func (b Broadcast) update(ctx context.Context, tx *store.Tx) error {
 	return errs.While("update broadcast", err)
 }
 
-// visibleSender returns whose broadcasts a sees, or "" for everybody's. Those of others count devices
-// outside a's groups, so they take command:receive for the whole organisation.
+// visibleSender returns the sender whose broadcasts the actor may see, or "" for all. The broadcasts of others can count
+// devices outside the actor's groups, so reading them needs command:receive for the whole organisation.
 func (s *Service) visibleSender(ctx context.Context, a iam.Actor, org auth.OrgID) (string, error) {
 	right, err := s.readingRight(ctx, a, org)
 	if err != nil {
@@ -167,7 +167,7 @@ func (s *Service) Broadcast(ctx context.Context, a iam.Actor, org auth.OrgID, id
 	return b, nil
 }
 
-// Broadcasts returns a page of the broadcasts that a may see, the latest first.
+// Broadcasts returns a page of the broadcasts that the actor may see, the latest first.
 func (s *Service) Broadcasts(ctx context.Context, a iam.Actor, org auth.OrgID, page iam.Page) (_ []Broadcast, next string, _ error) {
 	only, err := s.visibleSender(ctx, a, org)
 	if err != nil {
@@ -196,7 +196,7 @@ func (s *Service) Broadcasts(ctx context.Context, a iam.Actor, org auth.OrgID, p
 	return all, next, nil
 }
 
-// CancelBroadcast withdraws all of a broadcast's pending commands at once. Run stores that with each of them later.
+// CancelBroadcast withdraws all of a broadcast's pending commands at once. Run updates the row of each command later.
 func (s *Service) CancelBroadcast(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (Broadcast, error) {
 	ctx, reach, err := s.cfg.Devices.Reach(ctx, a, org, rbac.CommandPublish, rbac.SomeDevices)
 	if err != nil {

@@ -21,7 +21,7 @@ type counter struct {
 
 func (c Command) counter() counter { return counter{c.Device.Org, c.Broadcast, c.Status, c.CanReply} }
 
-// move counts r as it is, in place of how it is stored.
+// move subtracts r from the count of its stored status, and adds it to the count of its present status.
 func (t tally) move(r *row) {
 	t[r.stored]--
 	r.stored = r.counter()
@@ -42,7 +42,7 @@ func (t tally) save(ctx context.Context, tx *store.Tx) error {
 	return nil
 }
 
-// count fills in the counts of b. Like readRows, it anticipates the ends that are not stored yet.
+// count fills in the counts of b. Like readRows, it includes the expiries and cancellations that are not stored yet.
 func (s *Service) count(ctx context.Context, b *Broadcast) error {
 	type total struct {
 		status   Status
@@ -65,8 +65,8 @@ func (s *Service) count(ctx context.Context, b *Broadcast) error {
 	return errs.While("read a broadcast's counts", err)
 }
 
-// admit counts commands that were just inserted, and stores b.
-func (b Broadcast) admit(ctx context.Context, tx *store.Tx, commands []Command) error {
+// addCommands counts commands that were just inserted, and stores b.
+func (b Broadcast) addCommands(ctx context.Context, tx *store.Tx, commands []Command) error {
 	counts := tally{}
 	for _, c := range commands {
 		if b.firstID == "" {

@@ -20,11 +20,11 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// maxQueueing is how many broadcasts of an organisation may be waiting for Run, or in its hands.
+// maxQueueing is how many broadcasts of an organisation may be in the state BroadcastQueueing.
 const maxQueueing = 100
 
-// StartBroadcast has Run queue a command for any number of devices. It refuses what Send would refuse for
-// the first of them. Any other device that cannot get the command is given a failed one, which says why.
+// StartBroadcast stores a broadcast to any number of devices, whose commands Run then queues. It makes the checks of Send
+// for the first device. For any other device that cannot get the command, Run records a failed command with the reason.
 func (s *Service) StartBroadcast(ctx context.Context, a iam.Actor, org auth.OrgID, r Request) (Broadcast, error) {
 	ctx, reach, err := s.cfg.Devices.Reach(ctx, a, org, rbac.CommandPublish, rbac.SomeDevices)
 	if err != nil {
@@ -198,7 +198,7 @@ func (s *Service) storeBatch(ctx context.Context, tx *store.Tx, drafted Broadcas
 			b.State = BroadcastStopped
 		}
 	}
-	return b.admit(ctx, tx, stored)
+	return b.addCommands(ctx, tx, stored)
 }
 
 // insertAll stores a broadcast's commands for those of the devices that still exist, and returns them.
@@ -229,7 +229,7 @@ func (s *Service) insertAll(ctx context.Context, tx *store.Tx, b Broadcast, name
 	return stored, nil
 }
 
-// lastNumbers returns the number of the last command, or 0, of each of the devices that still exists.
+// lastNumbers returns the sequence number of each existing device's last command, or 0 if it has none.
 func lastNumbers(ctx context.Context, tx *store.Tx, org auth.OrgID, names []records.DeviceName) (map[downlink.Device]int64, error) {
 	const query = `SELECT d.type, d.id, COALESCE((SELECT MAX(seq) FROM device_command c WHERE c.org = $1 AND c.type = d.type AND c.device = d.id), 0)` +
 		records.FromDevices + `AND (d.type, d.id) IN `
@@ -251,7 +251,7 @@ func lastNumbers(ctx context.Context, tx *store.Tx, org auth.OrgID, names []reco
 	return numbers, nil
 }
 
-// offer starts the delivery of commands from draft.
+// offer starts the delivery of commands that draft has returned.
 func (s *Service) offer(ctx context.Context, commands []Command) error {
 	for _, c := range commands {
 		if c.Status != Queued {
@@ -264,8 +264,8 @@ func (s *Service) offer(ctx context.Context, commands []Command) error {
 	return nil
 }
 
-// waysOf returns a message without content for each topic on which a device can hear of a command.
-func waysOf(table *mapping.Table, d records.Device, c Command) (ways []*downlink.Message) {
+// topicProbes returns an empty message for each topic on which a device can receive a command, to test for subscribers.
+func topicProbes(table *mapping.Table, d records.Device, c Command) (ways []*downlink.Message) {
 	add := func(to address, err error) {
 		if err != nil {
 			return // the command fails when its device is looked up

@@ -15,7 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A Status is what has become of a command. The values are stored.
+// A Status is the state of a command. The values are stored.
 type Status string
 
 // The statuses. A late acknowledgement or reply still corrects Expired and Cancelled.
@@ -33,7 +33,7 @@ const (
 // A Doubt says why a status may not be the truth. The values are stored.
 type Doubt string
 
-// The doubts. Without one, the status is what the device has said.
+// The doubts. A status without a doubt was confirmed by the device.
 const (
 	Assumed   Doubt = "assumed"
 	Ambiguous Doubt = "ambiguous"
@@ -60,7 +60,7 @@ const (
 	reasonExpired     = "it was never sent: the device was unreachable, had no matching subscription, or had not acknowledged an earlier command"
 	reasonUnconfirmed = "it was sent but not acknowledged, so it may have arrived"
 	reasonRestored    = restoredPrefix + " or a standby region, and may have arrived before that; send it again if it is still wanted"
-	restoredPrefix    = "it was restored from a backup" // also of the reason that earlier releases stored
+	restoredPrefix    = "it was restored from a backup" // the reason that earlier releases stored has this prefix too
 )
 
 // A Command is one command to one device.
@@ -88,7 +88,7 @@ type Command struct {
 	Created, Expires, Updated time.Time
 	Delivered                 time.Time // zero: the device has not confirmed it
 
-	idField string // of the payload, for the ID
+	idField string // the field of the payload that carries the ID
 	refusal error  // why a draft has failed
 	// Only a draft has these, for downlink.Queue.Offer.
 	recipients []downlink.Recipient
@@ -108,11 +108,11 @@ type row struct {
 	replyDue   time.Time
 
 	stored      counter   // before anticipateEnd and any change
-	payloadSize int       // that counts against the limits
-	cancelled   time.Time // its broadcast
+	payloadSize int       // the bytes that count against the limits
+	cancelled   time.Time // when its broadcast was cancelled
 }
 
-// Fragments about the broadcast of a row of device_command.
+// SQL fragments that read the broadcast of a row of device_command.
 const (
 	ofBroadcast = ` FROM command_broadcast b WHERE b.org = device_command.org AND b.id = device_command.broadcast`
 	cancelledAt = `COALESCE((SELECT b.cancelled_at` + ofBroadcast + `), 0)`
@@ -136,8 +136,8 @@ func (r *row) setDoubt(d Doubt) {
 	r.Doubt, r.doubt = d, sql.NullString{String: string(d), Valid: true}
 }
 
-// Pending reports whether the device is still to get the command or, if it is a job, to finish it.
-// Such a one can be cancelled.
+// Pending reports whether the device has yet to get the command or, if it is a job, to finish it.
+// A pending command can be cancelled.
 func (c Command) Pending() bool { return c.Status == Queued || c.Job && c.Status == Delivered }
 
 // readRows returns the commands that the rest of a query selects.
@@ -156,7 +156,7 @@ func (s *Service) readRows(ctx context.Context, tx *store.Tx, rest string, args 
 	return rows, nil
 }
 
-// anticipateEnd gives a pending command whose time is over the status that sweep will store for it. See also statusNow.
+// anticipateEnd gives an expired or cancelled command the status that sweep will store later. See also statusNow.
 func (s *Service) anticipateEnd(r *row) {
 	restored := s.cfg.Restored(r.Device.Org)
 	switch {

@@ -10,8 +10,8 @@ import (
 	"github.com/keepmq/keepmq/internal/device/jsonata"
 )
 
-// Conditions say what a device's replies look like. Each is a JSONata expression on the reply,
-// with the command's name in $name. An empty one says nothing.
+// Conditions describe a device's replies. Each is a JSONata expression on the reply,
+// with the command's name in $name. An empty one is ignored.
 type Conditions struct {
 	Success string `json:"success"`
 	Failure string `json:"failure"`
@@ -48,7 +48,7 @@ func (c Conditions) check() error {
 	return nil
 }
 
-// match returns the status of the first condition that a reply meets, or "". broken names one
+// match returns the status of the first condition that a reply meets, or "". broken names a condition
 // that gave neither true nor false, which ends the search.
 func (c Conditions) match(name string, reply []byte) (status Status, broken string) {
 	var document any
@@ -74,7 +74,7 @@ func (c Conditions) match(name string, reply []byte) (status Status, broken stri
 	return "", ""
 }
 
-// judge returns what a reply to a command says, by the declared conditions, those of the type's preset, or the usual forms.
+// judge returns the verdict on a reply. It uses the declared conditions, those of the type's preset, or the usual forms.
 func (d Declaration) judge(preset, name string, reply []byte) verdict {
 	own := d.definition(name).Replies
 	c := Conditions{
@@ -100,7 +100,7 @@ func (d Declaration) judge(preset, name string, reply []byte) verdict {
 		return verdict{status: Failed, reason: "it does not meet the type's condition for success"}
 	case c.Success != "":
 		return verdict{Failed, Assumed, "it meets none of the type's conditions"}
-	case usual.status == Delivered, usual.status == Failed && c.Failure != "": // the type has said otherwise
+	case usual.status == Delivered, usual.status == Failed && c.Failure != "": // the type's conditions override the usual forms
 		return verdict{status: Succeeded, doubt: Assumed}
 	}
 	return usual

@@ -35,7 +35,7 @@ type Declaration struct {
 	IDField  string       `json:"id_field"`
 	Commands []Definition `json:"commands"` // none: any name is allowed
 	Replies  Conditions   `json:"replies"`
-	// StrictOrder lets a command that the device does not subscribe to hold up the later ones.
+	// StrictOrder makes later commands wait behind a command that the device does not subscribe to.
 	StrictOrder bool `json:"strict_order"`
 }
 
@@ -45,12 +45,12 @@ type Definition struct {
 	Description    string          `json:"description"`
 	Schema         json.RawMessage `json:"schema"`          // of the payload; absent: any payload
 	ExpiresSeconds int64           `json:"expires_seconds"` // 0: DefaultTTL
-	Replies        Conditions      `json:"replies"`         // each takes the place of the type's
+	Replies        Conditions      `json:"replies"`         // each overrides the type's condition
 	NoReply        bool            `json:"no_reply"`        // the device never answers it
 	Job            bool            `json:"job"`             // as Request.Job
 }
 
-// definition returns that of a command, which is zero if it is not declared.
+// definition returns the Definition of a command, which is zero if the command is not declared.
 func (d Declaration) definition(name string) Definition {
 	for _, c := range d.Commands {
 		if c.Name == name {
@@ -139,7 +139,7 @@ func (c Definition) check() error {
 	return eventschema.Definition{Text: string(c.Schema)}.Check()
 }
 
-// Warnings names what is valid in d, but likely a mistake.
+// Warnings lists the parts of d that are valid, but probably mistakes.
 func (d Declaration) Warnings() []string {
 	var all []string
 	for _, c := range d.Commands {
@@ -250,7 +250,7 @@ func (s *Service) changeDeclaration(ctx context.Context, a iam.Actor, org auth.O
 	}))
 }
 
-// warnOfUndeclared says what depends on the commands that a type has declared before, and now refuses.
+// warnOfUndeclared warns of the things that use a command which the type declared before, and now refuses.
 func (s *Service) warnOfUndeclared(ctx context.Context, tx *store.Tx, a iam.Actor, org auth.OrgID, typ string, before Declaration) error {
 	after, err := readDeclaration(ctx, tx, org, typ)
 	if err != nil || len(after.Commands) == 0 {

@@ -48,7 +48,7 @@ func (s source) Next(ctx context.Context, d downlink.Device) (*downlink.Message,
 	}
 }
 
-// readNext returns the first waiting command of each topic, as far as one may overtake those before it.
+// readNext returns the first waiting command of each topic, up to the first one that later commands must not overtake.
 func (s source) readNext(ctx context.Context, d downlink.Device) (device records.Device, rows []row, err error) {
 	const firstOfEach = `org = $1 AND type = $4 AND device = $5 AND seq IN (SELECT MIN(seq) FROM device_command
 		WHERE` + isWaiting + `AND type = $4 AND device = $5 AND job_version = 0 GROUP BY name, format) ORDER BY seq`
@@ -65,14 +65,14 @@ func (s source) readNext(ctx context.Context, d downlink.Device) (device records
 		declaration, err = readDeclaration(ctx, tx, d.Org, d.Type)
 		return err
 	})
-	// The device does subscribe to a command that it has been sent before.
+	// A command that was sent before has a subscriber, so the later ones wait for it.
 	if i := slices.IndexFunc(rows, func(r row) bool { return r.sends > 0 || declaration.StrictOrder }); i >= 0 {
 		rows = rows[:i+1]
 	}
 	return device, rows, err
 }
 
-// end gives a command its last status, if it is still queued.
+// end gives a command its final status, if it is still queued.
 func (s *Service) end(ctx context.Context, command row, status Status, reason string) error {
 	return s.change(ctx, command.Device.Org, command.ID, func(_ *store.Tx, r *row) (bool, error) {
 		if r.Status == Queued {
@@ -167,7 +167,7 @@ func (s *Service) checkSender(ctx context.Context, d downlink.Device, id string)
 	return s.mayReach(ctx, from.Actor(), d, rbac.CommandPublish)
 }
 
-// mayReach checks that a may do p with a device.
+// mayReach checks that the actor has the permission p for a device.
 func (s *Service) mayReach(ctx context.Context, a iam.Actor, d downlink.Device, p rbac.Permission) error {
 	ctx, reach, err := s.cfg.Devices.Reach(ctx, a, d.Org, p, rbac.SomeDevices)
 	if err != nil {

@@ -39,7 +39,7 @@ func (s *Service) enqueue(ctx context.Context, a iam.Actor, reach devices.Reach,
 			if _, err := reach.Device(ctx, tx, c.Device.Type, c.Device.ID); err != nil {
 				return err
 			}
-			// The record comes first: it orders concurrent writers, which the sequence and the limits need.
+			// The audit record comes first, because it serialises concurrent writers. The sequence numbers and the limits depend on that.
 			if err := c.audit(ctx, tx, a); err != nil {
 				return err
 			}
@@ -74,7 +74,7 @@ func joinBroadcast(ctx context.Context, tx *store.Tx, b Broadcast, commands []Co
 	if err != nil {
 		return err
 	}
-	return b.admit(ctx, tx, commands)
+	return b.addCommands(ctx, tx, commands)
 }
 
 // append puts a command at the end of its device's queue.
@@ -138,8 +138,8 @@ func deviceQueueFull(d downlink.Device) error {
 	return errs.E(errs.Exhausted, "device %s:%s has %d commands queued, which is the limit; cancel some, or wait for it", d.Type, d.ID, maxDeviceQueue)
 }
 
-// checkOrgQueue checks that the large payloads that an organisation has queued, and more copies of one, are within its limit.
-// Small ones are bounded by the queues of the devices.
+// checkOrgQueue checks that an organisation's queued large payloads stay within their limit, with copies of a new payload added.
+// Small payloads are bounded by the queues of the devices.
 func (s *Service) checkOrgQueue(ctx context.Context, tx *store.Tx, org auth.OrgID, payloadSize, copies int) error {
 	sealedSize := payloadSize + keyring.Overhead
 	if sealedSize <= smallPayload {

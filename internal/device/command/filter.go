@@ -31,7 +31,7 @@ const statusNow = `CASE WHEN NOT (status = 'queued' OR status = 'delivered' AND 
 // narrow returns the condition for the status and the broadcast of a filter, and for the ids below before.
 func (s *Service) narrow(ctx context.Context, a iam.Actor, org auth.OrgID, f Filter, before string) (where string, q iam.Statement, _ error) {
 	where, q.Args = `org = $1`, []any{org}
-	indexed := f.Status != "" && f.Status != Expired && f.Status != Cancelled // only these two are anticipated
+	indexed := f.Status != "" && f.Status != Expired && f.Status != Cancelled // anticipateEnd can give these two before they are stored
 	if f.Status != "" {
 		if !slices.Contains(Statuses(), f.Status) {
 			return "", q, errs.E(errs.Invalid, "status must be one of %v", Statuses())

@@ -34,7 +34,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(dbtest.Main(m)) }
 
-const patience = 2 * time.Minute
+const testTimeout = 2 * time.Minute
 
 var pump = records.DeviceName{Type: "pump", ID: "7"}
 
@@ -172,7 +172,7 @@ func (f *fixture) send(name, payload string) (id string) {
 // becomes waits until a command has a status, and a reason with some text.
 func (f *fixture) becomes(id string, status Status, reason string) Command {
 	f.t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(2 * time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); ; time.Sleep(2 * time.Millisecond) {
 		c, err := f.Get(f.t.Context(), f.admin, f.org, id)
 		f.must(err)
 		if c.Status == status && strings.Contains(c.Reason, reason) {
@@ -210,7 +210,7 @@ func (f *fixture) connect(v mqtt.Version, qos byte) peer {
 
 func (p peer) gets(topic string) client.Message {
 	p.f.t.Helper()
-	ctx, cancel := context.WithTimeout(p.f.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(p.f.t.Context(), testTimeout)
 	defer cancel()
 	m, err := p.Receive(ctx)
 	if err != nil || m.Topic != topic {

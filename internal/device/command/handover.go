@@ -37,7 +37,7 @@ func (s *Service) handOver(ctx context.Context, tx *store.Tx, org auth.OrgID, h 
 	return fmt.Sprintf("Its queued commands are cancelled (%d).", cancelled), nil
 }
 
-// mayReadCommand is mayReach for a command, which must not be from before a hand-over to the caller.
+// mayReadCommand is like mayReach, but also hides a command from before the device was handed over to the caller.
 func (s *Service) mayReadCommand(ctx context.Context, a iam.Actor, c Command, p rbac.Permission) error {
 	ctx, reach, err := s.cfg.Devices.Reach(ctx, a, c.Device.Org, p, rbac.SomeDevices)
 	if err != nil {

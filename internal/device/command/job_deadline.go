@@ -7,7 +7,7 @@ import (
 	"github.com/keepmq/keepmq/internal/device/downlink"
 )
 
-// A deadlineWheel is a timing wheel with a slot for each second. It stands in for a timer for each device,
+// A deadlineWheel is a timing wheel with a slot for each second. It replaces a timer for each device,
 // which would wake all devices of a broadcast at the same moment. Seconds are Unix times, and 0 is never.
 type deadlineWheel struct {
 	slots map[int64]map[downlink.Device]struct{}
@@ -44,7 +44,7 @@ func (w *deadlineWheel) takeDue(now int64) map[downlink.Device]struct{} {
 	return nil
 }
 
-// wakeAtDeadline has the device's jobs looked at again when the first of them ends by itself. The caller holds o.mu.
+// wakeAtDeadline schedules a check of the device's jobs for when the first of them expires or times out. The caller holds o.mu.
 func (o *jobOutbox) wakeAtDeadline(d downlink.Device, t *thing, jobs []row) {
 	var deadline int64
 	if len(jobs) > 0 {

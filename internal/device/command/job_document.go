@@ -21,12 +21,12 @@ const (
 	jobInProgress = "IN_PROGRESS"
 )
 
-// jobStatuses has the status of an execution for that of its command.
+// jobStatuses maps the status of a command to the status of its execution.
 var jobStatuses = map[Status]string{
 	Queued: jobQueued, Delivered: jobInProgress, Succeeded: "SUCCEEDED", Failed: "FAILED", Expired: "TIMED_OUT", Cancelled: "CANCELED",
 }
 
-// reportedStatuses has the status of a command for each that a device may report.
+// reportedStatuses maps each status that a device may report to the status of its command.
 var reportedStatuses = map[string]Status{jobInProgress: Delivered, "SUCCEEDED": Succeeded, "FAILED": Failed, "REJECTED": Failed}
 
 // Limits of a request.
@@ -48,7 +48,7 @@ type jobRequest struct {
 	stepMinutes int64 // 0 keeps the timer, and -1 stops it
 }
 
-// A jobReport is what a device says about a job. It is stored as the command's reply.
+// A jobReport is a device's report on a job. It is stored as the command's reply.
 type jobReport struct {
 	Status  string                     `json:"status"`
 	Details map[string]json.RawMessage `json:"statusDetails,omitempty"`

@@ -73,8 +73,8 @@ func (g jobGuard) recogniseJob(ctx context.Context, m *engine.Message) (d downli
 	return d, "", errs.E(errs.Denied, reason)
 }
 
-// serve carries out a request, and queues its answer. As on AWS, one that is rejected is still acknowledged.
-// Only if the store fails is it not.
+// serve carries out a request, and queues its answer. As on AWS, a rejected request is still acknowledged.
+// Only a failure of the store prevents the acknowledgement.
 func (g jobGuard) serve(ctx context.Context, d downlink.Device, operation string, m *engine.Message) error {
 	done, ok := g.jobs.beginRequest(d)
 	if !ok {

@@ -28,8 +28,8 @@ const (
 	thingLevel  = 2  // of a topic, from 0
 )
 
-// A jobOutbox is the downlink.Source of the messages about jobs. Answers wait in memory. Notifications
-// follow from the difference between the stored jobs and what the device is known to have been told.
+// A jobOutbox is the downlink.Source of the messages about jobs. Answers wait in memory. A notification
+// is sent when the stored jobs differ from the jobs that the device is known to have received.
 type jobOutbox struct {
 	s     *Service
 	queue *downlink.Queue
@@ -39,13 +39,13 @@ type jobOutbox struct {
 	things    map[downlink.Device]*thing
 }
 
-// A thing is what is kept of a device while it has jobs, requests or answers.
+// A thing, in AWS's term, is the state that is kept for a device while it has jobs, requests or answers.
 type thing struct {
 	answers  []*downlink.Message
 	requests int // that are being served; notifications wait for their answers
-	// next is the id of the job that it knows as its next one, and list those of all that it knows.
+	// next is the id of the next job, and list has the ids of all jobs, as the device knows them.
 	next, list string
-	// offeredNext and offeredList take their place once the notifications from Next have arrived.
+	// offeredNext and offeredList replace next and list once the notifications from Next have arrived.
 	offeredNext, offeredList string
 	deadline                 int64 // its slot in deadlines, for the first job that expires or times out
 }
@@ -84,12 +84,12 @@ func (o *jobOutbox) beginRequest(d downlink.Device) (done func(), ok bool) {
 	}, ok
 }
 
-// told notes that an answer gives a device its next job, so that no notification repeats it.
-func (o *jobOutbox) told(d downlink.Device, id string) {
+// markKnown records that an answer gives a device its next job, so that no notification repeats it.
+func (o *jobOutbox) markKnown(d downlink.Device, id string) {
 	o.with(d, func(t *thing) { t.next, t.offeredNext = id, id })
 }
 
-// changed has a device told that a job has ended, also one from before the server's start.
+// changed notifies a device that a job has ended, even if the device got the job before the server started.
 func (o *jobOutbox) changed(d downlink.Device, id string) {
 	o.with(d, func(t *thing) {
 		if t.offeredList == "" {
@@ -162,7 +162,7 @@ func (o *jobOutbox) Next(ctx context.Context, d downlink.Device) (*downlink.Mess
 	return due[0], nil
 }
 
-// offer notes what the device is to know of its pending jobs.
+// offer records the pending jobs that the next notifications are to announce.
 func (t *thing) offer(jobs []row) {
 	isNew := t.offeredList == "" && t.next == ""
 	var ids []string

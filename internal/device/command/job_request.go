@@ -26,8 +26,8 @@ const isPendingJob = ` org = $1 AND type = $4 AND device = $5 AND job_version > 
 
 var errNoJob = &jobError{code: "ResourceNotFound", message: "the thing has no such job"}
 
-// pendingJobs returns the first of a device's jobs: those in progress, then the queued ones. It
-// cancels the next one for as long as that is one whose sender has lost the right to send it.
+// pendingJobs returns a device's first jobs: those in progress, then the queued ones. While the sender
+// of the next job has lost the right to send it, that job is cancelled.
 func (s *Service) pendingJobs(ctx context.Context, d downlink.Device, limit int) ([]row, error) {
 	for {
 		rows, err := store.Read(ctx, s.cfg.DB, func(tx *store.Tx) ([]row, error) {
@@ -117,7 +117,7 @@ func isUnsetOr(number json.Number, value int64) bool {
 	return number == "" || number == "0" || string(number) == strconv.FormatInt(value, 10)
 }
 
-// edit changes a job in the store, and in place.
+// edit changes a job both in the store and in memory.
 func (c *jobCall) edit(ctx context.Context, job *row, apply func(*row) error) error {
 	return c.change(ctx, c.device.Org, job.ID, func(_ *store.Tx, r *row) (bool, error) {
 		err := apply(r)
@@ -152,7 +152,7 @@ func (c *jobCall) describe(ctx context.Context, id string) (jobAnswer, error) {
 		x.Document = nil
 	}
 	if id == nextJob && x.Document != nil {
-		c.jobs.told(c.device, job.ID)
+		c.jobs.markKnown(c.device, job.ID)
 	}
 	return jobAnswer{Execution: x}, nil
 }
@@ -168,7 +168,7 @@ func (c *jobCall) startNext(ctx context.Context) (jobAnswer, error) {
 			return jobAnswer{}, err
 		}
 	}
-	c.jobs.told(c.device, job.ID)
+	c.jobs.markKnown(c.device, job.ID)
 	x, err := job.execution(c.sealer, c.now())
 	return jobAnswer{Execution: x}, err
 }
@@ -208,8 +208,8 @@ func (c *jobCall) update(ctx context.Context, id string) (answer jobAnswer, err 
 	return answer, nil
 }
 
-// report applies what the device says about a job. A job that has expired or was cancelled cannot
-// be started, but if the device may have had it by then, its result still counts.
+// report applies the device's report on a job. A job that has expired or was cancelled cannot
+// be started, but if the device may have received it before that, its result still counts.
 func (c *jobCall) report(r *row) error {
 	x, err := r.execution(c.sealer, c.now())
 	if err != nil {

@@ -166,7 +166,7 @@ func TestJobsOfABroadcastShareTheirDeadline(t *testing.T) {
 	device.hears("notify-next", "QUEUED")
 	keeps := func(things, slots int) {
 		t.Helper()
-		for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
+		for deadline := time.Now().Add(testTimeout); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
 			f.must(f.jobs.wakeDue(t.Context()))
 			f.jobs.mu.Lock()
 			reached := len(f.jobs.things) == things && len(f.jobs.deadlines.slots) == slots

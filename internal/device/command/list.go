@@ -21,8 +21,8 @@ import (
 // maxPageBytes bounds the payloads and replies of one page.
 const maxPageBytes = 2 << 20
 
-// Get returns one command. With command:receive, a sees every command to a device, and with only
-// command:publish its own.
+// Get returns one command. With command:receive, the actor sees every command to a device.
+// With only command:publish, it sees its own commands.
 func (s *Service) Get(ctx context.Context, a iam.Actor, org auth.OrgID, id string) (Command, error) {
 	if _, err := s.readingRight(ctx, a, org); err != nil {
 		return Command{}, err
@@ -59,7 +59,7 @@ func isRefusal(err error) bool {
 	return code == errs.Denied || code == errs.NotFound || code == errs.Unauthenticated
 }
 
-// readingRight returns the permission by which a reads commands.
+// readingRight returns the permission with which the actor reads commands.
 func (s *Service) readingRight(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Permission, error) {
 	err := s.cfg.Access.May(ctx, a, org, rbac.CommandReceive, rbac.SomeDevices)
 	if errs.CodeOf(err) == errs.Denied && s.cfg.Access.May(ctx, a, org, rbac.CommandPublish, rbac.SomeDevices) == nil {
@@ -84,9 +84,9 @@ func (s *Service) openAll(ctx context.Context, org auth.OrgID, rows []row) ([]Co
 	return commands, nil
 }
 
-// List returns the commands that a may see, the latest first, and the position of the next page.
-// With a device, it returns only that device's, and its management requests among them.
-// A page of large commands is shorter than was asked for.
+// List returns the commands that the actor may see, the latest first, and the position of the next page.
+// With a device, it returns only that device's commands, including its management requests.
+// A page of large commands is shorter than requested.
 func (s *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID, device records.DeviceName, page iam.Page) (_ []Command, next string, _ error) {
 	return s.Find(ctx, a, org, Filter{Device: device}, page)
 }
@@ -159,7 +159,7 @@ func (s *Service) Find(ctx context.Context, a iam.Actor, org auth.OrgID, f Filte
 	return commands, next, nil
 }
 
-// readPage returns the size of a page, which is less than asked for if the commands are large, and up to one row more than that.
+// readPage returns a page of rows, one more if another page follows, and the page's size. Large commands reduce that size.
 func (s *Service) readPage(ctx context.Context, tx *store.Tx, where string, args []any, asked int) (_ []row, size int, _ error) {
 	q := iam.Statement{Args: slices.Clone(args)}
 	rest := where + ` ORDER BY id DESC LIMIT ` + q.Arg(asked+1)
@@ -185,7 +185,7 @@ var managementStatuses = map[mgmt.Status]Status{
 	mgmt.Running: Running, mgmt.Succeeded: Succeeded, mgmt.Failed: Failed, mgmt.TimedOut: Expired, mgmt.Cancelled: Cancelled,
 }
 
-// managementRequests returns what a device was asked through device management, if a may see that.
+// managementRequests returns a device's requests from device management, if the actor may see them.
 func (s *Service) managementRequests(ctx context.Context, a iam.Actor, d downlink.Device, before string) ([]Command, error) {
 	if s.cfg.Manage == nil {
 		return nil, nil

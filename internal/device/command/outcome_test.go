@@ -44,7 +44,7 @@ func TestLateAndLostReplies(t *testing.T) {
 	device.reply(stopReply, "", "OK")
 	f.hasOutcome(lost, Delivered, Ambiguous, "OK")
 	f.hasOutcome(second, Delivered, Ambiguous, "OK")
-	f.ahead.Add(int64(minPatience))
+	f.ahead.Add(int64(minReplyTimeout))
 	for _, doubt := range []Doubt{Assumed, ""} {
 		id := deliver()
 		device.reply(stopReply, "", "OK")

@@ -29,7 +29,7 @@ func checkName(field, name string) error {
 	return nil
 }
 
-// CheckName refuses what cannot be the name of a command.
+// CheckName refuses an invalid name for a command.
 func CheckName(name string) error { return checkName("command", name) }
 
 // completePayload checks a payload, and returns it with its format. Without a format, an empty
@@ -67,8 +67,8 @@ func guessFormat(payload []byte) string {
 	return Text
 }
 
-// repeatedKey returns a key that an object within valid JSON has twice. A device might read the
-// value that the schema has not seen.
+// repeatedKey returns a key that occurs twice in an object of valid JSON. A device might read the
+// value that the schema has not checked.
 func repeatedKey(payload []byte) (key string, found bool) {
 	decoder := json.NewDecoder(bytes.NewReader(payload))
 	decoder.UseNumber()

@@ -13,11 +13,11 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 )
 
-// A verdict is what a reply says: Succeeded, Failed, or Delivered if the device is still at work.
+// A verdict is the meaning of a reply: Succeeded, Failed, or Delivered if the device is still working.
 type verdict struct {
 	status Status
 	doubt  Doubt
-	reason string // if the reply does not speak for itself
+	reason string // an explanation, if the reply needs one
 }
 
 // usualWords are the words with which replies commonly begin, in lower case and without separators.
@@ -31,10 +31,10 @@ var usualWords = map[Status][]string{
 	Succeeded: {"ok", "okay", "true", "success", "successful", "succeeded", "done", "complete", "completed", "finished"},
 }
 
-// noErrors are the values of a field for errors that say there is none, as lettersAndDigits returns them.
+// noErrors are the values of an error field that mean "no error", as lettersAndDigits returns them.
 var noErrors = []string{"", "null", "nil", "false", "0", "none", "no", "ok", "success", "noerror", "espok"}
 
-// maxEnvelopes is how deep an outcome is looked for, as in {"d": {"result": {"error": 5}}}.
+// maxEnvelopes is how many nested objects are searched for an outcome, as in {"d": {"result": {"error": 5}}}.
 const maxEnvelopes = 2
 
 // cleanReply removes the byte order mark and the closing NUL of a text. It leaves binary data alone.
@@ -68,7 +68,7 @@ func usualVerdict(reply []byte) verdict {
 	return verdict{status: said}
 }
 
-// statusInFields returns the worst that any field says, or "".
+// statusInFields returns the worst status that any field reports, or "".
 func statusInFields(fields map[string]json.RawMessage, envelopes int) Status {
 	said := map[Status]bool{}
 	falseResult := false
@@ -134,7 +134,7 @@ func statusOfCode(code int) Status {
 	return ""
 }
 
-// statusInText goes by the first word or two, or returns "". A success must be all of the text, unlike "done with errors".
+// statusInText returns the status that the first one or two words report, or "". A success must be the whole text, unlike "done with errors".
 func statusInText(text string) Status {
 	text = strings.ToLower(text[:min(len(text), 100)])
 	words := strings.FieldsFunc(text, func(c rune) bool { return !unicode.IsLetter(c) })
@@ -153,7 +153,7 @@ func statusInText(text string) Status {
 	return ""
 }
 
-// lettersAndDigits returns those of a text in lower case, so that status_code and statusCode are the same.
+// lettersAndDigits returns a text's letters and digits in lower case, so that status_code and statusCode are the same.
 func lettersAndDigits(text string) string {
 	return strings.Map(func(c rune) rune {
 		if unicode.IsLetter(c) || unicode.IsDigit(c) {

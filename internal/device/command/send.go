@@ -30,7 +30,7 @@ type Request struct {
 	Payload []byte        `json:"-"`
 	Format  string        // "": it follows from the payload
 	TTL     time.Duration // 0: what the type declares, or DefaultTTL
-	// Job has it served as an AWS IoT job. That is the default for a type with AWS's topics and no others for commands.
+	// Job sends it as an AWS IoT job. That is the default for a type with AWS's topics and no others for commands.
 	Job bool
 }
 
@@ -125,7 +125,7 @@ func (c *Command) refuse(why error) {
 	c.Status, c.Reason, c.refusal = Failed, errs.Message(why), why
 }
 
-// draft returns a command for each device. That of a device which cannot get it has failed.
+// draft returns a command for each device. If a device cannot get it, its command has the status Failed.
 func (s *Service) draft(ctx context.Context, reach devices.Reach, org auth.OrgID, r Request, names []records.DeviceName, now time.Time) ([]Command, error) {
 	table, err := s.cfg.Access.Topics(ctx, org)
 	if err != nil {
@@ -184,7 +184,7 @@ func (s *Service) draft(ctx context.Context, reach devices.Reach, org auth.OrgID
 			hasReplies := table.IsWatson() || len(table.Of(d.Type).Replies) > 0
 			c.CanReply, c.idField = hasReplies && !definition.NoReply, declarations[d.Type].IDField
 		}
-		c.recipients, c.ways = recipients[c.Device], waysOf(table, d, c)
+		c.recipients, c.ways = recipients[c.Device], topicProbes(table, d, c)
 		commands = append(commands, c)
 	}
 	return commands, nil

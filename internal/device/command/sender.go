@@ -12,8 +12,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// Belongings returns how the queued commands of a leaver are listed and ended. They count as one belonging.
-// Those of API keys need none: they go on with a key that is handed over, and a deleted key never returns.
+// Belongings returns the handler that lists and ends the queued commands of a person who leaves. They count as one belonging.
+// API keys need no handler: their commands stay with a key that is handed over, and a deleted key never returns.
 func (s *Service) Belongings() *access.Handler {
 	return &access.Handler{Read: rbac.Of(rbac.CommandReceive), List: listQueues, End: s.endQueue}
 }
@@ -47,8 +47,8 @@ func endedRights(sender auth.Principal) (string, error) {
 	return string(rights), err
 }
 
-// endQueue cancels a sender's single commands. Those of broadcasts may be too many for one transaction,
-// so they lose their rights, and each is cancelled when its turn comes.
+// endQueue cancels a sender's single commands. The commands of broadcasts may be too many for one transaction,
+// so the broadcasts lose their rights instead, and each command is cancelled when it is about to be sent.
 func (s *Service) endQueue(ctx context.Context, tx *store.Tx, b access.Belonging, e *iam.Effect) error {
 	rows, err := s.readRows(ctx, tx, `org = $1 AND status = 'queued' AND sender = $2 AND broadcast = ''`, e.Org, b.Owner.String())
 	if err != nil {

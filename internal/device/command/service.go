@@ -71,7 +71,7 @@ type Service struct {
 	batch  int // walkBatch, except in tests
 
 	queueing, cancellation background.Signal
-	cancelledIn            sync.Map // has the auth.OrgID of each broadcast that endCancelled is to see
+	cancelledIn            sync.Map // the auth.OrgID of each cancelled broadcast that endCancelled has yet to handle
 }
 
 // New returns a Service. Call it before the Dispatcher runs.

@@ -15,7 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// NeedsBroadcast ends the refusal of a command to more devices than one answer can list. The command line looks for it.
+// NeedsBroadcast ends the error for a command to more devices than one answer can list. The command line matches this text.
 const NeedsBroadcast = "send it as a broadcast, with POST /command-broadcasts"
 
 // Selector returns the devices of a request that names none.
@@ -23,7 +23,7 @@ func (r Request) Selector() selector.Selector {
 	return selector.Selector{Type: r.Type, Group: r.Group, Where: r.Where}
 }
 
-// Audience describes the devices of a broadcast. Only that of a Batch can lack a selector.
+// Audience describes the devices of a broadcast. Only the request of a Batch can lack a selector.
 func (r Request) Audience() string {
 	if r.Selector().IsZero() {
 		return "the devices of an automation"
@@ -36,7 +36,7 @@ func (s *Service) walk(reach devices.Reach, r Request) fleetwalk.Walk {
 	return fleetwalk.Walk{DB: s.cfg.DB, Reach: reach, Selector: r.Selector(), Size: s.batch}
 }
 
-// selectFirst returns the devices of a request, of which there is at least one. It stops once it has enough.
+// selectFirst returns the devices of a request, or an error if it has none. It stops reading once it has enough.
 func (s *Service) selectFirst(ctx context.Context, reach devices.Reach, r Request, enough int) ([]records.DeviceName, error) {
 	if len(r.Devices) > 0 {
 		return r.Devices, nil

@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
-// An address is where a command goes and where it is answered, as the organisation names those topics.
+// An address has the topics of a command and of its reply, as the organisation names them.
 type address struct {
 	topic        topic.Name
 	reply        topic.Name // zero: the device cannot reply

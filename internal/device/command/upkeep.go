@@ -23,7 +23,7 @@ const (
 	maxDeviceHistory = 1000
 	maxOrgHistory    = 100_000
 	maxHistoryBytes  = 256 << 20
-	// Each device of the organisation adds this much to those two.
+	// Each device of the organisation raises the last two limits by this much.
 	historyPerDevice      = 5
 	historyBytesPerDevice = 1 << 10
 )
@@ -99,7 +99,7 @@ func (s *Service) resume(ctx context.Context) error {
 	return nil
 }
 
-// sweep stores the ends of commands that can no longer be sent, and deletes the oldest.
+// sweep stores the final status of commands that can no longer be sent, and deletes the oldest.
 func (s *Service) sweep(ctx context.Context) error {
 	orgs, err := s.orgsWithCommands(ctx)
 	if err != nil {
@@ -127,7 +127,7 @@ func (s *Service) endCancelled(ctx context.Context) (err error) {
 	return err
 }
 
-// endOverdue stores what anticipateEnd says, a batch at a time.
+// endOverdue stores the statuses that anticipateEnd computes, a batch at a time.
 func (s *Service) endOverdue(ctx context.Context, org auth.OrgID) error {
 	const q = `SELECT id FROM device_command WHERE org = $1 AND status = $4 AND id > $5 AND ` + statusNow + ` <> status ORDER BY id LIMIT $6`
 	for _, status := range []Status{Queued, Delivered} {
@@ -186,7 +186,7 @@ func (s *Service) storeEnds(ctx context.Context, org auth.OrgID, ids []string) e
 	return nil
 }
 
-// newestToDelete returns the id from which on the ended commands are too old or too many, or "".
+// newestToDelete returns the id of the newest ended command that is too old or beyond the limits, or "".
 func (s *Service) newestToDelete(ctx context.Context, org auth.OrgID) (string, error) {
 	fleet, err := store.Value[int64](ctx, s.cfg.DB, `SELECT COUNT(*)`+records.FromDevices, org)
 	if err != nil {

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// explainWithin bounds the time for which one page of commands asks the brokers.
+	// explainWithin bounds the time for asking the brokers about one page of commands.
 	explainWithin = 2 * time.Second
-	// maxExplained is for how many commands of a page it asks them.
+	// maxExplained is how many commands of a page the brokers are asked about.
 	maxExplained = 20
 	// writeGrace is how long after its expiry the result of a write may still be on its way.
 	writeGrace = 30 * time.Second
