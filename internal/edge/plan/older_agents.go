@@ -16,7 +16,9 @@ func WithoutClientIDs(text string) (string, bool) {
 	if !strings.Contains(text, clientIDKey) || yaml.Unmarshal([]byte(Clean(text)), &document) != nil {
 		return text, false
 	}
-	if !removeKey(&document, clientIDKey) {
+	removed := map[*yaml.Node]bool{}
+	removeKey(&document, clientIDKey, removed)
+	if len(removed) == 0 {
 		return text, false
 	}
 	var stripped strings.Builder
@@ -28,16 +30,21 @@ func WithoutClientIDs(text string) (string, bool) {
 	return stripped.String(), true
 }
 
-// removeKey removes a key from all mappings in a node, and reports whether there was one.
-func removeKey(n *yaml.Node, key string) (found bool) {
+// removeKey removes a key from all mappings in a node, and adds the keys and their values to removed.
+// An alias of a removed node is replaced by that node, because its anchor is gone.
+func removeKey(n *yaml.Node, key string, removed map[*yaml.Node]bool) {
+	if removed[n.Alias] {
+		*n = *n.Alias
+		n.Anchor, n.HeadComment, n.LineComment, n.FootComment = "", "", "", ""
+		return
+	}
 	for i := len(n.Content) - 2; n.Kind == yaml.MappingNode && i >= 0; i -= 2 {
 		if n.Content[i].Value == key {
+			removed[n.Content[i]], removed[n.Content[i+1]] = true, true
 			n.Content = slices.Delete(n.Content, i, i+2)
-			found = true
 		}
 	}
 	for _, inner := range n.Content {
-		found = removeKey(inner, key) || found
+		removeKey(inner, key, removed)
 	}
-	return found
 }
