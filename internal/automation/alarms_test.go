@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
@@ -19,7 +20,7 @@ func TestFanFollowsAMutedAlarm(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.create(w.owner, fan())
-	must(w.cfg.Alarms.Mute(w.ctx(), w.owner, w.org, alarm.Mute{Rule: "Warm", Until: time.Now().Add(time.Hour)}))
+	require.Value(w.cfg.Alarms.Mute(w.ctx(), w.owner, w.org, alarm.Mute{Rule: "Warm", Until: time.Now().Add(time.Hour)}))
 	w.temperature(9, "a1")
 	w.temperature(10, "a1")
 	w.measure(5, "a1")
@@ -28,8 +29,8 @@ func TestFanFollowsAMutedAlarm(t *testing.T) {
 	w.matches(w.sent("a1")+w.sent("a2"), "on off")
 
 	w.refused(iamtest.Second(w.Start(w.ctx(), w.owner, w.org, "fan", "", false)), "device must be given")
-	must(w.Start(w.ctx(), w.owner, w.org, "fan", "lamp:a2", false))
-	must(w.Start(w.ctx(), w.owner, w.org, "fan", "lamp:a2", true))
+	require.Value(w.Start(w.ctx(), w.owner, w.org, "fan", "lamp:a2", false))
+	require.Value(w.Start(w.ctx(), w.owner, w.org, "fan", "lamp:a2", true))
 	w.settle()
 	w.matches(w.sent("a2"), "on off")
 }
@@ -39,10 +40,10 @@ func TestDeletedRuleStopsTheFan(t *testing.T) {
 	w := newWorld(t)
 	w.create(w.owner, fan())
 	w.temperature(9, "a1")
-	w.check(w.cfg.Alarms.Delete(w.ctx(), w.owner, w.org, "Warm"))
+	require.OK(t, w.cfg.Alarms.Delete(w.ctx(), w.owner, w.org, "Warm"))
 	w.settle()
 	w.matches(w.sent("a1")+" "+w.alerts(), "on off stopped")
-	w.matches(must(w.Get(w.ctx(), w.owner, w.org, "fan")).LastRun.Device, "lamp:a1")
+	w.matches(require.Value(w.Get(w.ctx(), w.owner, w.org, "fan")).LastRun.Device, "lamp:a1")
 }
 
 func TestShortAlarmTriggersBothInOrder(t *testing.T) {
@@ -75,8 +76,8 @@ func TestFlappingIsLimited(t *testing.T) {
 	w.matches(w.runs("fan"), ".* 31 quick changes.*")
 
 	w.ahead.Add(int64(time.Hour))
-	w.check(w.sweep(t.Context()))
-	w.matches(must(store.Value[int](w.ctx(), w.db, `SELECT COUNT(*) FROM automation_alarm`)), "0")
+	require.OK(t, w.sweep(t.Context()))
+	w.matches(require.Value(store.Value[int](w.ctx(), w.db, `SELECT COUNT(*) FROM automation_alarm`)), "0")
 }
 
 // Each fan ends in the state of its alarms, however they change and whenever the service handles them.
@@ -133,12 +134,12 @@ func TestReusedIDInheritsNothing(t *testing.T) {
 		w.create(w.owner, d)
 	}
 	w.temperature(9, "a1")
-	w.check(w.cfg.Devices.DeleteDevice(w.ctx(), w.owner, w.org, "lamp", "a1"))
+	require.OK(t, w.cfg.Devices.DeleteDevice(w.ctx(), w.owner, w.org, "lamp", "a1"))
 	w.group("other", "a1")
 	w.settle()
 	w.matches(w.sent("a1"), "")
 	w.matches(w.sent("r1"), "on off")
 	w.matches(w.runs("named"), ".*failed: its devices were deleted.*")
-	left := must(w.Get(w.ctx(), w.owner, w.org, "named"))
+	left := require.Value(w.Get(w.ctx(), w.owner, w.org, "named"))
 	w.refused(iamtest.Second(w.Replace(w.ctx(), w.owner, w.org, "named", left.Definition)), "were deleted")
 }

@@ -4,13 +4,14 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // summaries returns the subjects and the summaries of a rule's alerts, sorted.
 func (w *world) summaries(rule string) (all []string) {
-	for _, a := range must(w.cfg.Alerts.Alerts(w.ctx(), w.owner, w.org, "", "", 100)) {
+	for _, a := range require.Value(w.cfg.Alerts.Alerts(w.ctx(), w.owner, w.org, "", "", 100)) {
 		if a.Rule == rule {
 			all = append(all, a.Subject+": "+a.Summary)
 		}
@@ -41,14 +42,14 @@ func TestOwnersShareNoAlert(t *testing.T) {
 	}
 	w.at("01-01 19:00")
 	w.matches(w.summaries("automation.missed"), `.person:ann: [^"]*"on-ann"[^"]* person:max: [^"]*"on-max"[^"]*`)
-	w.check(w.cfg.Alarms.Delete(w.ctx(), w.owner, w.org, "Warm"))
+	require.OK(t, w.cfg.Alarms.Delete(w.ctx(), w.owner, w.org, "Warm"))
 	w.matches(w.summaries("automation.stopped"), `.rule:Warm of person:ann: [^:]*: fan-ann. rule:Warm of person:max: [^:]*: fan-max..`)
 
 	w.group("empty")
 	d := lights("on-max", "18:00")
 	d.Group = "empty"
 	for _, a := range []iam.Actor{{Principal: auth.Principal{Kind: auth.Person, ID: "max"}}, w.member("eve", "member")} {
-		must(w.Replace(w.ctx(), a, w.org, d.Name, d))
+		require.Value(w.Replace(w.ctx(), a, w.org, d.Name, d))
 		w.runNow(d.Name)
 	}
 	w.matches(w.summaries("automation.failed"), `.automation:on-max of person:eve: .* automation:on-max: .*`)

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/schedule"
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
@@ -33,8 +34,8 @@ func (w *world) monthly(to ...string) Definition {
 			readings = append(readings, tsdb.Reading{Name: name, Time: at.UnixMilli(), Value: float64(hour * rate)})
 		}
 	}
-	must(w.history.Store.Append(w.ctx(), w.org, readings, nil))
-	must(w.cfg.Dashboards.Create(w.ctx(), w.owner, w.org, dashboard.Definition{Name: "Use", Zone: "Europe/Berlin", Panels: []dashboard.Panel{
+	require.Value(w.history.Store.Append(w.ctx(), w.org, readings, nil))
+	require.Value(w.cfg.Dashboards.Create(w.ctx(), w.owner, w.org, dashboard.Definition{Name: "Use", Zone: "Europe/Berlin", Panels: []dashboard.Panel{
 		{Kind: "consumption", Title: "Energy", Range: "today", Sources: []dashboard.PanelSource{{Type: "lamp", Channel: "used"}}},
 		{Kind: "consumption", Title: "Sum", Step: "week", Sources: []dashboard.PanelSource{{Channel: "used", Combine: "sum"}}},
 		{Kind: "gauge", Title: "Rival", Sources: []dashboard.PanelSource{{Device: "lamp:r1", Channel: "used"}}},
@@ -44,7 +45,7 @@ func (w *world) monthly(to ...string) Definition {
 
 func (w *world) contact(name string, options alert.Options) {
 	c := alert.Contact{Org: w.org, Name: name, Format: alert.Email, Address: name + "@example.com", Gets: alert.GetsNamed, Options: options}
-	w.check(iamtest.Third(w.cfg.Alerts.CreateContact(w.ctx(), w.owner, c)))
+	require.OK(w.t, iamtest.Third(w.cfg.Alerts.CreateContact(w.ctx(), w.owner, c)))
 	w.exec(`UPDATE contact SET consent = ''`)
 	w.exec(`DELETE FROM alert_delivery`)
 }
@@ -56,7 +57,7 @@ func (w *world) sendMails() {
 	defer sending.Wait()
 	defer stop()
 	sending.Go(func() { w.cfg.Alerts.Run(ctx) })
-	for must(store.Value[bool](w.ctx(), w.db, `SELECT EXISTS (SELECT 1 FROM alert_delivery WHERE state = 'waiting')`)) {
+	for require.Value(store.Value[bool](w.ctx(), w.db, `SELECT EXISTS (SELECT 1 FROM alert_delivery WHERE state = 'waiting')`)) {
 		if !sleep.For(ctx, 10*time.Millisecond) {
 			w.t.Fatal("e-mails still wait")
 		}
@@ -103,7 +104,7 @@ func TestWaitingReportIsWithdrawn(t *testing.T) {
 		"may not see readings": func(w *world) { w.exec(`UPDATE member SET role = 'auditor' WHERE person = 'ann'`) },
 		"owner was removed":    func(w *world) { w.exec(`DELETE FROM member WHERE person = 'max'`) },
 		"unsubscribed":         func(w *world) { w.exec(`UPDATE contact SET consent = 'unsubscribed'`) },
-		"paused":               func(w *world) { must(w.Pause(w.ctx(), w.owner, w.org, "monthly")) },
+		"paused":               func(w *world) { require.Value(w.Pause(w.ctx(), w.owner, w.org, "monthly")) },
 		"restore":              func(w *world) { w.restored = w.now() },
 	} {
 		w := newWorld(t)
@@ -122,15 +123,15 @@ func TestWaitingReportIsWithdrawn(t *testing.T) {
 func TestReportListsTheAlarmsOfItsRecipient(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	must(w.cfg.Devices.CreateDeviceType(w.ctx(), w.owner, records.DeviceType{Org: w.org, ID: "pump"}))
-	w.check(iamtest.Third(w.cfg.Devices.CreateDevice(w.ctx(), w.owner, records.Device{Org: w.org, Type: "pump", ID: "p1"})))
+	require.Value(w.cfg.Devices.CreateDeviceType(w.ctx(), w.owner, records.DeviceType{Org: w.org, ID: "pump"}))
+	require.OK(t, iamtest.Third(w.cfg.Devices.CreateDevice(w.ctx(), w.owner, records.Device{Org: w.org, Type: "pump", ID: "p1"})))
 	w.member("ann", "viewer", "acme")
 	w.contact("ann", alert.Options{})
 	w.contact("all", alert.Options{})
 	w.contact("grouped", alert.Options{Groups: []string{"rival"}})
 	w.contact("narrow", alert.Options{Where: `id = "a2"`})
 	d := w.monthly("all", "ann", "grouped", "narrow")
-	must(w.cfg.Dashboards.Create(w.ctx(), w.owner, w.org, dashboard.Definition{Name: "Lamps", Panels: []dashboard.Panel{
+	require.Value(w.cfg.Dashboards.Create(w.ctx(), w.owner, w.org, dashboard.Definition{Name: "Lamps", Panels: []dashboard.Panel{
 		{Kind: "table", Sources: []dashboard.PanelSource{{Type: "lamp", Channel: "used"}}},
 	}}, dashboard.Sharing{Audience: dashboard.Org}))
 	d.Report = "Lamps"
@@ -138,12 +139,12 @@ func TestReportListsTheAlarmsOfItsRecipient(t *testing.T) {
 	d.To = nil
 	w.create(w.member("bea", "viewer", "rival"), d)
 
-	berlin := must(time.LoadLocation("Europe/Berlin"))
+	berlin := require.Value(time.LoadLocation("Europe/Berlin"))
 	micros := func(text string) int64 {
 		if text == "" {
 			return 0
 		}
-		return must(time.ParseInLocation("2006-01-02 15:04", "2035-"+text, berlin)).UnixMicro()
+		return require.Value(time.ParseInLocation("2006-01-02 15:04", "2035-"+text, berlin)).UnixMicro()
 	}
 	for _, a := range []struct{ rule, device, raised, cleared string }{
 		{"before", "lamp:a1", "02-20 00:00", "03-01 00:00"},
@@ -154,10 +155,10 @@ func TestReportListsTheAlarmsOfItsRecipient(t *testing.T) {
 		{"beyond", "lamp:a1", "03-31 23:59", "04-01 02:00"},
 		{"after", "lamp:a1", "04-01 00:00", ""},
 	} {
-		must(w.cfg.Alarms.Create(w.ctx(), w.owner, w.org, alarm.Rule{Name: a.rule, Source: a.device, Channel: a.rule, Above: new(-15.0)}))
+		require.Value(w.cfg.Alarms.Create(w.ctx(), w.owner, w.org, alarm.Rule{Name: a.rule, Source: a.device, Channel: a.rule, Above: new(-15.0)}))
 		now := time.Now().UnixMilli()
 		reading := tsdb.Reading{Name: tsdb.Name{Source: a.device, Channel: a.rule}, Time: now, Arrived: now, Value: -4.5}
-		w.check(w.cfg.Alarms.Observe(w.ctx(), w.org, []tsdb.Reading{reading}))
+		require.OK(t, w.cfg.Alarms.Observe(w.ctx(), w.org, []tsdb.Reading{reading}))
 		w.exec(`UPDATE alarm SET raised_at = $2, cleared_at = $3 WHERE rule = $1`, a.rule, micros(a.raised), micros(a.cleared))
 	}
 	w.exec(`DELETE FROM alert_delivery`)
@@ -168,7 +169,7 @@ func TestReportListsTheAlarmsOfItsRecipient(t *testing.T) {
 	} {
 		letter := w.mails.Next(t, to+"@example.com", 0)
 		var rules []string
-		for _, row := range must(csv.NewReader(bytes.NewReader(letter.Files["Alarms-2035-03.csv"])).ReadAll())[1:] {
+		for _, row := range require.Value(csv.NewReader(bytes.NewReader(letter.Files["Alarms-2035-03.csv"])).ReadAll())[1:] {
 			rules = append(rules, row[1])
 			w.matches(row[3:5], `.* −15.* -4.5.`)
 		}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -27,7 +28,7 @@ func TestCustomersStayApart(t *testing.T) {
 	w.refused(iamtest.Second(w.Get(w.ctx(), rob, w.org, hers.ID)), "not found")
 	w.refused(w.Delete(w.ctx(), rob, w.org, hers.ID), "not found")
 	his, _, err := w.List(w.ctx(), rob, w.org, iam.Page{})
-	w.check(err)
+	require.OK(t, err)
 	w.matches(len(his), "1")
 
 	shared := fan()
@@ -39,7 +40,7 @@ func TestCustomersStayApart(t *testing.T) {
 	w.temperature(5, "r1")
 	w.matches(w.sent("r1"), "on off")
 
-	other := must(w.registry.Orgs.CreateOrg(t.Context(), w.owner, records.Org{Name: "Other"}))
+	other := require.Value(w.registry.Orgs.CreateOrg(t.Context(), w.owner, records.Org{Name: "Other"}))
 	w.refused(iamtest.Second(w.Get(t.Context(), w.owner, other.ID, hers.ID)), "")
 	w.refused(iamtest.Second(w.Create(t.Context(), ann, other.ID, d)), "not found")
 	w.refused(iamtest.Second(w.Create(w.ctx(), w.member("vic", "viewer"), w.org, d)), "command:publish")
@@ -56,10 +57,10 @@ func TestOwnerLosesRightsAndLeaves(t *testing.T) {
 	w.matches(w.runs("on"), "failed: its owner may not.*command:publish.*")
 
 	w.exec(`DELETE FROM member WHERE person = 'max'`)
-	w.check(w.sweep(t.Context()))
+	require.OK(t, w.sweep(t.Context()))
 	w.at("01-02 18:00")
 	w.matches(w.alerts()+w.sent("a1"), "failed stopped")
-	w.matches(must(w.Resume(w.ctx(), w.owner, w.org, "on")).Owner, accountName(w.owner.Principal))
+	w.matches(require.Value(w.Resume(w.ctx(), w.owner, w.org, "on")).Owner, accountName(w.owner.Principal))
 	w.at("01-03 18:00")
 	w.matches(w.sent("a1"), "on")
 }
@@ -69,7 +70,7 @@ func TestNewGroupOfTheSameName(t *testing.T) {
 	w := newWorld(t)
 	w.at("01-01 17:00")
 	w.create(w.owner, lights("on", "18:00"))
-	w.check(w.cfg.Devices.DeleteGroup(w.ctx(), w.owner, w.org, "acme"))
+	require.OK(t, w.cfg.Devices.DeleteGroup(w.ctx(), w.owner, w.org, "acme"))
 	w.group("acme", "stranger")
 	w.at("01-01 18:00")
 	w.matches(w.runs("on")+w.sent("stranger"), "failed: its group .* again")
@@ -80,7 +81,7 @@ func TestMistakesShowWhenSaving(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.create(w.owner, lights("taken", "18:00"))
-	must(w.cfg.Commands.Declare(w.ctx(), w.owner, w.org, "lamp", `{"commands": [{"name": "dim", "schema": {"maximum": 100}}]}`))
+	require.Value(w.cfg.Commands.Declare(w.ctx(), w.owner, w.org, "lamp", `{"commands": [{"name": "dim", "schema": {"maximum": 100}}]}`))
 	for fields, says := range map[string]string{
 		`{"name": "taken"}`:                        "already",
 		`{"name": ".."}`:                           "name must",
@@ -100,7 +101,7 @@ func TestMistakesShowWhenSaving(t *testing.T) {
 	} {
 		d := lights("50", "18:00")
 		d.Command = "dim"
-		w.check(json.Unmarshal([]byte(fields), &d))
+		require.OK(t, json.Unmarshal([]byte(fields), &d))
 		w.refused(iamtest.Second(w.Create(w.ctx(), w.owner, w.org, d)), says)
 	}
 	w.runNow("taken") // the declaration came later
@@ -116,7 +117,7 @@ func TestDamagedOneHoldsUpNoOther(t *testing.T) {
 	w.create(w.owner, lights("on", "18:01"))
 	w.at("01-01 18:01")
 	w.matches(w.sent("a1")+" "+w.alerts(), "on failed")
-	w.check(w.Delete(w.ctx(), w.owner, w.org, "bad"))
+	require.OK(t, w.Delete(w.ctx(), w.owner, w.org, "bad"))
 }
 
 func TestDisabledOrganisationKeepsItsAutomations(t *testing.T) {
@@ -124,14 +125,14 @@ func TestDisabledOrganisationKeepsItsAutomations(t *testing.T) {
 	w := newWorld(t)
 	w.at("01-01 17:00")
 	key, _, err := w.registry.Applications.CreateApplication(w.ctx(), w.owner, records.Application{Org: w.org})
-	w.check(err)
+	require.OK(t, err)
 	w.create(iam.Actor{Principal: key.Principal()}, lights("on", "18:00"))
 	disable := func(disabled bool) {
 		w.exec(`UPDATE org SET disabled = $1`, disabled)
 		iamtest.CoreOf(w.registry).Forget(iam.Effect{Everyone: true})
 	}
 	disable(true)
-	w.check(w.sweep(t.Context()))
+	require.OK(t, w.sweep(t.Context()))
 	w.at("01-01 18:00")
 	disable(false)
 	w.at("01-02 18:00")

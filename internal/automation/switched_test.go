@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/device/downlink"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -21,11 +22,11 @@ func horn() Definition {
 }
 
 func (w *world) join(group, lamp string) {
-	w.check(w.cfg.Devices.ChangeGroupDevices(w.ctx(), w.owner, w.org, group, []records.DeviceName{{Type: "lamp", ID: lamp}}, nil))
+	require.OK(w.t, w.cfg.Devices.ChangeGroupDevices(w.ctx(), w.owner, w.org, group, []records.DeviceName{{Type: "lamp", ID: lamp}}, nil))
 }
 
 func (w *world) leave(group, lamp string) {
-	w.check(w.cfg.Devices.ChangeGroupDevices(w.ctx(), w.owner, w.org, group, nil, []records.DeviceName{{Type: "lamp", ID: lamp}}))
+	require.OK(w.t, w.cfg.Devices.ChangeGroupDevices(w.ctx(), w.owner, w.org, group, nil, []records.DeviceName{{Type: "lamp", ID: lamp}}))
 }
 
 // restart replaces the Service by a new one, which has only the stored state.
@@ -39,7 +40,7 @@ func (w *world) restart() {
 func (w *world) warnings(request func(context.Context) error) string {
 	w.t.Helper()
 	ctx, list := warning.Collect(w.ctx())
-	w.check(request(ctx))
+	require.OK(w.t, request(ctx))
 	w.settle()
 	return list.String()
 }
@@ -65,7 +66,7 @@ func TestDeviceThatLeavesIsSwitchedOff(t *testing.T) {
 	for name, leave := range map[string]func(*world){
 		"one leaves":    func(w *world) { w.leave("acme", "a2") },
 		"all leave":     func(w *world) { w.leave("acme", "a1"); w.leave("acme", "a2") },
-		"group deleted": func(w *world) { w.check(w.cfg.Devices.DeleteGroup(w.ctx(), w.owner, w.org, "acme")) },
+		"group deleted": func(w *world) { require.OK(t, w.cfg.Devices.DeleteGroup(w.ctx(), w.owner, w.org, "acme")) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -78,7 +79,7 @@ func TestDeviceThatLeavesIsSwitchedOff(t *testing.T) {
 			w.temperature(5, "r1")
 			w.matches(w.sent("a1")+"/"+w.sent("a2")+"/"+w.sent("r1")+w.alerts(), "on off/on off/")
 			w.matches(w.runs("horn"), "waiting: 2 queued / waiting: 2 queued[^/]*")
-			w.check(w.Delete(w.ctx(), w.owner, w.org, "horn"))
+			require.OK(t, w.Delete(w.ctx(), w.owner, w.org, "horn"))
 			w.matches(w.sent("a2"), "on off")
 		})
 	}
@@ -89,7 +90,7 @@ func TestStateIsSwitchedOff(t *testing.T) {
 	w := newWorld(t)
 	w.create(w.owner, Definition{Name: "horn", OnAlarm: "Warm", State: `{"horn":"loud"}`, UntilCleared: `{"horn":"quiet"}`, Where: `disabled = false`})
 	desired := func(lamp string) string {
-		state := must(w.cfg.Desired.Get(w.ctx(), w.owner, downlink.Device{Org: w.org, Type: "lamp", ID: lamp}))
+		state := require.Value(w.cfg.Desired.Get(w.ctx(), w.owner, downlink.Device{Org: w.org, Type: "lamp", ID: lamp}))
 		return fmt.Sprint(state.Desired)
 	}
 	w.temperature(9, "r1")
@@ -99,7 +100,7 @@ func TestStateIsSwitchedOff(t *testing.T) {
 	w.matches(desired("a2"), ".*quiet.*")
 	w.temperature(9, "r1")
 	w.matches(desired("a1"), ".*loud.*")
-	w.check(w.Delete(w.ctx(), w.owner, w.org, "horn"))
+	require.OK(t, w.Delete(w.ctx(), w.owner, w.org, "horn"))
 	w.matches(desired("a1"), ".*quiet.*")
 }
 
@@ -113,7 +114,7 @@ func TestEndingSwitchesOff(t *testing.T) {
 				w.batch = 1
 				w.create(w.owner, d)
 				w.temperature(9, "a1", "a2")
-				w.check(w.cfg.Devices.DeleteDevice(w.ctx(), w.owner, w.org, "lamp", "r1"))
+				require.OK(t, w.cfg.Devices.DeleteDevice(w.ctx(), w.owner, w.org, "lamp", "r1"))
 				w.group("other", "r1")
 				before := w.sent("a1")
 				w.matches(w.warnings(func(ctx context.Context) error { return end(w, ctx, d) }), `.*"horn" switches off.*`)
@@ -132,14 +133,14 @@ func TestHarmlessEditSwitchesNothing(t *testing.T) {
 	w.temperature(9, "r1")
 	w.refused(w.replace(w.ctx(), Definition{Name: "taken", OnAlarm: "Warm", Command: "other"}), "already")
 	d.ExpiresSeconds = 60
-	w.check(w.replace(w.ctx(), d))
+	require.OK(t, w.replace(w.ctx(), d))
 	w.matches(w.sent("a1"), "on")
 
 	w.measure(5, "r1")
-	w.check(w.takeAlarms(t.Context()))
-	w.check(w.startDue(t.Context()))
+	require.OK(t, w.takeAlarms(t.Context()))
+	require.OK(t, w.startDue(t.Context()))
 	d.Name = "hooter"
-	w.check(w.replace(w.ctx(), d)) // while its "off" is in the queue
+	require.OK(t, w.replace(w.ctx(), d)) // while its "off" is in the queue
 	w.settle()
 	w.matches(w.sent("a1"), "on off")
 }
@@ -151,7 +152,7 @@ func TestNothingIsSentWithoutTheRight(t *testing.T) {
 		"demoted": func(w *world) { w.exec(`UPDATE member SET role = 'viewer' WHERE person = 'max'`) },
 		"removed": func(w *world) {
 			w.exec(`DELETE FROM member WHERE person = 'max'`)
-			w.check(w.sweep(w.t.Context()))
+			require.OK(t, w.sweep(w.t.Context()))
 			w.matches(w.results("horn"), ".{lamp:a1 failed it stays switched on} {lamp:a2 .*")
 		},
 		"contained": func(w *world) {
@@ -185,8 +186,8 @@ func TestFailedOffIsMadeUpFor(t *testing.T) {
 	w.temperature(5, "r1")
 	w.matches(w.runs("horn")+w.alerts(), ".*failed: 2 left switched on; its owner may not.*failed")
 	w.matches(w.results("horn"), ".{lamp:a1 failed it stays switched on} {lamp:a2 .*")
-	w.check(w.replace(w.ctx(), horn()))
-	must(w.Start(w.ctx(), w.owner, w.org, "horn", "", true))
+	require.OK(t, w.replace(w.ctx(), horn()))
+	require.Value(w.Start(w.ctx(), w.owner, w.org, "horn", "", true))
 	w.settle()
 	w.matches(w.sent("a2"), "on off")
 }
@@ -201,10 +202,10 @@ func TestLostOrNewDeviceGetsNothing(t *testing.T) {
 	w.create(ann, fan())
 	w.temperature(9, "a1", "a2")
 	w.leave("acme", "a2")
-	w.check(w.cfg.Devices.DeleteDevice(w.ctx(), w.owner, w.org, "lamp", "a3"))
+	require.OK(t, w.cfg.Devices.DeleteDevice(w.ctx(), w.owner, w.org, "lamp", "a3"))
 	w.group("fourth", "a3")
 	iamtest.CoreOf(w.registry).Forget(iam.Effect{Everyone: true})
-	w.check(w.sweep(t.Context()))
+	require.OK(t, w.sweep(t.Context()))
 	w.matches(w.results("fan"), ".{lamp:a2 failed it stays switched on.*")
 	w.temperature(5, "a1", "a2")
 	w.matches(w.sent("a1")+"/"+w.sent("a2")+"/"+w.sent("a3"), "on on off off/on on/")
@@ -233,17 +234,17 @@ func TestNothingStaysOn(t *testing.T) {
 				w.leave("acme", lamp)
 			case 2:
 				d.Group = []string{"acme", "pool"}[random.IntN(2)]
-				w.check(w.replace(w.ctx(), d))
+				require.OK(t, w.replace(w.ctx(), d))
 			case 3:
-				must(w.Pause(w.ctx(), w.owner, w.org, "horn"))
-				must(w.Resume(w.ctx(), w.owner, w.org, "horn"))
+				require.Value(w.Pause(w.ctx(), w.owner, w.org, "horn"))
+				require.Value(w.Resume(w.ctx(), w.owner, w.org, "horn"))
 			case 4:
-				w.check(w.Delete(w.ctx(), w.owner, w.org, "horn"))
+				require.OK(t, w.Delete(w.ctx(), w.owner, w.org, "horn"))
 				w.create(w.owner, d)
 			case 5:
 				w.restart()
 			default:
-				w.check(w.work(t.Context())) // one batch
+				require.OK(t, w.work(t.Context())) // one batch
 			}
 		}
 		w.measure(5, "r1")
@@ -262,19 +263,19 @@ func TestMemoryOutlastsOldRuns(t *testing.T) {
 	w := newWorld(t)
 	x := w.create(w.owner, fan())
 	w.temperature(9, "a1")
-	stored := must(readRecord(w.ctx(), w.db, w.org, x.ID))
+	stored := require.Value(readRecord(w.ctx(), w.db, w.org, x.ID))
 	w.exec(`UPDATE automation_run SET check_at = 0`)
-	w.check(w.db.Update(w.ctx(), func(tx *store.Tx) error {
+	require.OK(t, w.db.Update(w.ctx(), func(tx *store.Tx) error {
 		for range keptRuns + 5 {
 			r := stored.newRun(ByHand, time.Now())
 			r.turn = 0
-			w.check(w.insertRun(w.ctx(), tx, r, nil))
+			require.OK(t, w.insertRun(w.ctx(), tx, r, nil))
 		}
 		return nil
 	}))
 	all, _, err := w.Runs(w.ctx(), w.owner, w.org, "fan", iam.Page{Limit: 1000})
-	w.check(err)
+	require.OK(t, err)
 	w.matches(len(all), fmt.Sprint(keptRuns))
-	w.check(w.Delete(w.ctx(), w.owner, w.org, "fan"))
+	require.OK(t, w.Delete(w.ctx(), w.owner, w.org, "fan"))
 	w.matches(w.sent("a1"), "on off")
 }

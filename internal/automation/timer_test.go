@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/device/downlink"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -16,7 +17,7 @@ func TestRunsOnceAndExpires(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.at("01-01 17:00")
-	must(w.cfg.Commands.Declare(w.ctx(), w.owner, w.org, "lamp", `{"commands": [{"name": "switch", "expires_seconds": 86400}]}`))
+	require.Value(w.cfg.Commands.Declare(w.ctx(), w.owner, w.org, "lamp", `{"commands": [{"name": "switch", "expires_seconds": 86400}]}`))
 	x := w.create(w.owner, lights("1", "18:00"))
 	w.matches(x.Next, `\[2035-01-01 18:00:00 \+0100 CET( \S+ 18:00:00 \+0100 CET){4}\]`)
 	w.at("01-01 17:59")
@@ -80,13 +81,13 @@ func TestPauseAndRunNow(t *testing.T) {
 	w := newWorld(t)
 	w.at("01-01 17:00")
 	w.create(w.owner, lights("on", "18:00"))
-	must(w.Pause(w.ctx(), w.owner, w.org, "on"))
+	require.Value(w.Pause(w.ctx(), w.owner, w.org, "on"))
 	w.at("01-01 18:01")
-	must(w.Resume(w.ctx(), w.owner, w.org, "on"))
+	require.Value(w.Resume(w.ctx(), w.owner, w.org, "on"))
 	w.runNow("on")
 	w.matches(w.sent("a1"), "on")
 	w.setClock("01-02 18:00")
-	must(w.Replace(w.ctx(), w.owner, w.org, "on", lights("new", "18:00")))
+	require.Value(w.Replace(w.ctx(), w.owner, w.org, "on", lights("new", "18:00")))
 	w.settle()
 	w.matches(w.sent("a1"), "on new")
 }
@@ -97,7 +98,7 @@ func TestClockThatWasFarAhead(t *testing.T) {
 	w.at("12-01 17:00")
 	w.create(w.owner, lights("on", "18:00"))
 	w.at("01-01 17:00")
-	w.check(w.sweep(t.Context()))
+	require.OK(t, w.sweep(t.Context()))
 	w.at("01-01 18:00")
 	w.matches(w.sent("a1"), "on")
 }
@@ -119,23 +120,23 @@ func TestBatchesSurviveFailedCommits(t *testing.T) {
 			t.Fatal("the failure is not reported")
 		}
 		w.db.FailCommits(nil)
-		w.check(w.work(t.Context()))
+		require.OK(t, w.work(t.Context()))
 	}
 	w.settle()
 	w.matches(w.runs("on")+" "+w.runs("state"), "waiting: 43 queued done: 43 set")
-	state := must(w.cfg.Desired.Get(w.ctx(), w.owner, downlink.Device{Org: w.org, Type: "lamp", ID: "r1"}))
+	state := require.Value(w.cfg.Desired.Get(w.ctx(), w.owner, downlink.Device{Org: w.org, Type: "lamp", ID: "r1"}))
 	w.matches(state.Values(), ".{on true  device true}.")
 
-	must(w.Start(w.ctx(), w.owner, w.org, "state", "", false))
-	w.check(w.work(t.Context()))
+	require.Value(w.Start(w.ctx(), w.owner, w.org, "state", "", false))
+	require.OK(t, w.work(t.Context()))
 	w.at("01-01 18:30")
 	w.matches(w.runs("state"), ".*/ failed: 4 set; it was interrupted.*")
 
-	must(w.Start(w.ctx(), w.owner, w.org, "on", "", false))
-	w.check(w.work(t.Context()))
-	prepared := must(w.prepare(w.ctx(), must(readRuns(w.ctx(), w.db, `turn > 0`))[0]))
-	must(w.Pause(w.ctx(), w.owner, w.org, "on"))
-	w.check(w.commit(w.ctx(), prepared))
+	require.Value(w.Start(w.ctx(), w.owner, w.org, "on", "", false))
+	require.OK(t, w.work(t.Context()))
+	prepared := require.Value(w.prepare(w.ctx(), require.Value(readRuns(w.ctx(), w.db, `turn > 0`))[0]))
+	require.Value(w.Pause(w.ctx(), w.owner, w.org, "on"))
+	require.OK(t, w.commit(w.ctx(), prepared))
 	w.matches(w.runs("on"), ".*/ stopped: 4 queued; the automation was paused")
 }
 
@@ -155,7 +156,7 @@ func BenchmarkEvening(b *testing.B) {
 			began := time.Now()
 			w.at("01-01 18:00")
 			b.ReportMetric(time.Since(began).Seconds(), "s/10k-automations")
-			w.matches(must(store.Value[int](w.ctx(), w.db, `SELECT COUNT(*) FROM automation_run WHERE progress LIKE '%started%'`)), "10000")
+			w.matches(require.Value(store.Value[int](w.ctx(), w.db, `SELECT COUNT(*) FROM automation_run WHERE progress LIKE '%started%'`)), "10000")
 
 			d.Name, d.Devices, d.Type = "all", nil, "lamp"
 			w.create(w.owner, d)

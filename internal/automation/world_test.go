@@ -16,6 +16,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/mail"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/schedule"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/device/command"
@@ -55,34 +56,27 @@ type world struct {
 	readings int64
 }
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 func newWorld(t testing.TB) *world {
 	ctx, base := t.Context(), registrytest.New(t)
 	db, log, ring, r := base.DB, base.Log, base.Ring, base.Registry
-	first := must(r.Bootstrap(ctx))
+	first := require.Value(r.Bootstrap(ctx))
 	w := &world{t: t, registry: r, db: &iamtest.Breakable{DB: db}, org: first.Org.ID, mails: mailbox.New(t, mailbox.Options{})}
 	w.owner = iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: first.Administrator.ID}, Admin: true}
 	now := func() time.Time { return time.Now().Add(time.Duration(w.ahead.Load())) }
 	sealer := func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return ring.Sealer(ctx, org) }
-	readings := must(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: sealer}))
-	t.Cleanup(func() { w.check(readings.Close()) })
+	readings := require.Value(tsdb.Open(tsdb.Options{Dir: t.TempDir(), Log: log, Sealer: sealer}))
+	t.Cleanup(func() { require.OK(t, readings.Close()) })
 	e := base.OpenEngine(t)
 	keys := httptest.NewTLSServer(nil)
 	keys.Close()
-	b := must(broker.New(broker.Config{Verifier: r.Verifier, Engine: e, Log: log, TLS: func() *tls.Config { return keys.TLS }})) // nobody connects
-	t.Cleanup(func() { w.check(b.Shutdown(context.Background())) })
+	b := require.Value(broker.New(broker.Config{Verifier: r.Verifier, Engine: e, Log: log, TLS: func() *tls.Config { return keys.TLS }})) // nobody connects
+	t.Cleanup(func() { require.OK(t, b.Shutdown(context.Background())) })
 	down := downlink.New(downlink.Config{Brokers: func() downlink.Brokers { return b }, Recipients: downlink.Recipients(db), Log: log})
 
 	c := Config{DB: w.db, Access: r.Access, Devices: r.Devices, Log: log, Now: now, Restored: func(auth.OrgID) time.Time { return w.restored }}
 	c.Alerts = alert.New(alert.Config{
 		DB: db, Ring: ring, Access: r.Access, Certificates: r.Certificates, Members: r.Members, People: r.People, Log: log,
-		Mail:   must(mail.New(mail.Config{Server: w.mails.Addr, From: "keepmq@example.org", Roots: w.mails.Roots})),
+		Mail:   require.Value(mail.New(mail.Config{Server: w.mails.Addr, From: "keepmq@example.org", Roots: w.mails.Roots})),
 		Server: func() string { return "https://mq.example.org" },
 	})
 	w.history = history.New(history.Config{DB: db, Access: r.Access, Devices: r.Devices, Engine: e, Store: readings, Alerts: c.Alerts, Log: log})
@@ -95,25 +89,20 @@ func newWorld(t testing.TB) *world {
 	running.Go(func() { down.Run(ctx) })
 	t.Cleanup(running.Wait)
 
-	must(w.history.Configure(ctx, w.owner, w.org, history.Change{Enabled: new(true)}))
-	must(r.Devices.CreateDeviceType(ctx, w.owner, records.DeviceType{Org: w.org, ID: "lamp"}))
+	require.Value(w.history.Configure(ctx, w.owner, w.org, history.Change{Enabled: new(true)}))
+	require.Value(r.Devices.CreateDeviceType(ctx, w.owner, records.DeviceType{Org: w.org, ID: "lamp"}))
 	w.group("acme", "a1", "a2")
 	w.group("rival", "r1")
-	must(c.Alarms.Create(ctx, w.owner, w.org, alarm.Rule{Name: "Warm", Type: "lamp", Channel: "celsius", Above: new(8.0)}))
+	require.Value(c.Alarms.Create(ctx, w.owner, w.org, alarm.Rule{Name: "Warm", Type: "lamp", Channel: "celsius", Above: new(8.0)}))
 	return w
 }
 
 func (w *world) ctx() context.Context { return iam.ForOrg(w.t.Context(), w.org) }
 
-func (w *world) check(err error) {
-	w.t.Helper()
-	iamtest.Check(w.t, err)
-}
-
 func (w *world) exec(query string, args ...any) {
 	w.t.Helper()
 	ctx := store.ForAll(w.t.Context())
-	w.check(w.db.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, query, args...) }))
+	require.OK(w.t, w.db.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, query, args...) }))
 }
 
 // matches checks that the whole of a value's text matches a pattern.
@@ -133,10 +122,10 @@ func (w *world) refused(err error, says string) {
 
 // group creates a group with new lamps.
 func (w *world) group(id string, lamps ...string) {
-	must(w.cfg.Devices.CreateGroup(w.ctx(), w.owner, records.Group{Org: w.org, ID: id}))
+	require.Value(w.cfg.Devices.CreateGroup(w.ctx(), w.owner, records.Group{Org: w.org, ID: id}))
 	for _, lamp := range lamps {
-		w.check(iamtest.Third(w.cfg.Devices.CreateDevice(w.ctx(), w.owner, records.Device{Org: w.org, Type: "lamp", ID: lamp})))
-		w.check(w.cfg.Devices.ChangeGroupDevices(w.ctx(), w.owner, w.org, id, []records.DeviceName{{Type: "lamp", ID: lamp}}, nil))
+		require.OK(w.t, iamtest.Third(w.cfg.Devices.CreateDevice(w.ctx(), w.owner, records.Device{Org: w.org, Type: "lamp", ID: lamp})))
+		require.OK(w.t, w.cfg.Devices.ChangeGroupDevices(w.ctx(), w.owner, w.org, id, []records.DeviceName{{Type: "lamp", ID: lamp}}, nil))
 	}
 }
 
@@ -165,13 +154,13 @@ func lights(name, at string) Definition {
 func (w *world) create(a iam.Actor, d Definition) Automation {
 	w.t.Helper()
 	x, err := w.Create(w.ctx(), a, w.org, d)
-	w.check(err)
+	require.OK(w.t, err)
 	return x
 }
 
 // setClock sets the clock to a time of 2035 in Berlin, as if the server had been off until then.
 func (w *world) setClock(text string) {
-	to := must(time.ParseInLocation("2006-01-02 15:04", "2035-"+text, must(time.LoadLocation("Europe/Berlin"))))
+	to := require.Value(time.ParseInLocation("2006-01-02 15:04", "2035-"+text, require.Value(time.LoadLocation("Europe/Berlin"))))
 	w.ahead.Store(int64(time.Until(to) + time.Second))
 }
 
@@ -186,21 +175,21 @@ func (w *world) settle() {
 	w.t.Helper()
 	for w.triggered.Notify(); len(w.triggered) > 0; {
 		<-w.triggered
-		w.check(w.work(w.t.Context()))
+		require.OK(w.t, w.work(w.t.Context()))
 	}
-	w.check(w.checkOutcomes(w.t.Context()))
+	require.OK(w.t, w.checkOutcomes(w.t.Context()))
 }
 
 func (w *world) runNow(name string) {
 	w.t.Helper()
-	must(w.Start(w.ctx(), w.owner, w.org, name, "", false))
+	require.Value(w.Start(w.ctx(), w.owner, w.org, name, "", false))
 	w.settle()
 }
 
 // sent returns the payloads of a lamp's commands, in order.
 func (w *world) sent(lamp string) string {
 	all, _, err := w.cfg.Commands.List(w.ctx(), w.owner, w.org, records.DeviceName{Type: "lamp", ID: lamp}, iam.Page{})
-	w.check(err)
+	require.OK(w.t, err)
 	var payloads []string
 	for _, c := range slices.Backward(all) {
 		payloads = append(payloads, string(c.Payload))
@@ -211,7 +200,7 @@ func (w *world) sent(lamp string) string {
 // runs describes an automation's runs in order.
 func (w *world) runs(name string) string {
 	all, _, err := w.Runs(w.ctx(), w.owner, w.org, name, iam.Page{Limit: 1000})
-	w.check(err)
+	require.OK(w.t, err)
 	var lines []string
 	for _, r := range slices.Backward(all) {
 		lines = append(lines, r.State+": "+r.Summary)
@@ -220,14 +209,14 @@ func (w *world) runs(name string) string {
 }
 
 func (w *world) results(name string) []RunResult {
-	last := must(w.Get(w.ctx(), w.owner, w.org, name)).LastRun
-	return must(w.RunOf(w.ctx(), w.owner, w.org, name, last.ID)).Results
+	last := require.Value(w.Get(w.ctx(), w.owner, w.org, name)).LastRun
+	return require.Value(w.RunOf(w.ctx(), w.owner, w.org, name, last.ID)).Results
 }
 
 // alerts returns the kinds of alerts about automations, without their prefix.
 func (w *world) alerts() string {
 	const q = `SELECT DISTINCT SUBSTR(rule, 12) FROM alert WHERE rule LIKE 'automation.%' ORDER BY 1`
-	return strings.Join(must(store.Column[string](w.ctx(), w.db, q)), " ")
+	return strings.Join(require.Value(store.Column[string](w.ctx(), w.db, q)), " ")
 }
 
 // measure has the alarms judge a temperature of some lamps.
@@ -238,7 +227,7 @@ func (w *world) measure(celsius float64, lamps ...string) {
 	for _, lamp := range lamps {
 		all = append(all, tsdb.Reading{Name: tsdb.Name{Source: "lamp:" + lamp, Channel: "celsius"}, Time: w.readings, Arrived: w.readings, Value: celsius})
 	}
-	w.check(w.cfg.Alarms.Observe(w.ctx(), w.org, all))
+	require.OK(w.t, w.cfg.Alarms.Observe(w.ctx(), w.org, all))
 }
 
 // temperature is measure and settle.

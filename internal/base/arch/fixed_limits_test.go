@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // fixedLimits names, for lines of the page of fixed limits, the constants whose values they
@@ -106,9 +108,7 @@ func TestFixedLimits(t *testing.T) {
 	t.Parallel()
 	const page = "docs/reference/fixed-limits.md"
 	text, err := os.ReadFile(path.Join(repository, page))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	lines := strings.Split(string(text), "\n")
 	constants := integerConstants(t)
 	for start, names := range fixedLimits {

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // A function of iam that takes a *Service is a step for other parts of iam, and may skip
@@ -50,9 +52,7 @@ func parseFolder(t *testing.T, folder string) map[string]*ast.File {
 		files[filepath.ToSlash(name)], err = parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	return files
 }
 

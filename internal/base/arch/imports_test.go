@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 const modulePath = "github.com/keepmq/keepmq/"
@@ -74,9 +76,7 @@ var listPackages = sync.OnceValues(func() ([]goPackage, error) {
 func packages(t *testing.T) map[string]goPackage {
 	t.Helper()
 	all, err := listPackages()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	byPath := map[string]goPackage{}
 	for _, p := range all {
 		byPath[p.path] = p
@@ -96,9 +96,7 @@ func rank(path string) int {
 
 func TestAreas(t *testing.T) {
 	entries, err := os.ReadDir("../..")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	for _, entry := range entries {
 		if !slices.Contains(areas, entry.Name()) {
 			t.Errorf("internal/%s is in no area; move it into one of %v", entry.Name(), areas)

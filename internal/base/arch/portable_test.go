@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
@@ -39,9 +40,7 @@ func TestOtherSystems(t *testing.T) {
 			checked := map[string]*types.Package{"unsafe": types.Unsafe}
 			for listed := json.NewDecoder(bytes.NewReader(out)); listed.More(); { // each comes after its imports
 				p := listedPackage{checked: checked}
-				if err := listed.Decode(&p); err != nil {
-					t.Fatal(err)
-				}
+				require.OK(t, listed.Decode(&p))
 				if checked[p.ImportPath] == nil {
 					checked[p.ImportPath] = p.check(t, files, arch)
 				}
@@ -71,9 +70,7 @@ func (p listedPackage) check(t *testing.T, files *token.FileSet, arch string) *t
 	var parsed []*ast.File
 	for _, name := range p.GoFiles {
 		file, err := parser.ParseFile(files, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		parsed = append(parsed, file)
 	}
 	config := types.Config{

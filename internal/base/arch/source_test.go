@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 const repository = "../../.."
@@ -68,8 +70,6 @@ var parseRepository = sync.OnceValues(func() ([]sourceFile, error) {
 func sourceFiles(t *testing.T) []sourceFile {
 	t.Helper()
 	all, err := parseRepository()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	return all
 }

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 const (
@@ -34,9 +36,7 @@ const (
 func oldFiles(t *testing.T) map[string]bool {
 	t.Helper()
 	text, err := os.ReadFile(oldFilesList)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	old := map[string]bool{}
 	for line := range strings.Lines(string(text)) {
 		if !strings.HasPrefix(line, "#") {
@@ -89,9 +89,7 @@ func TestStatementRules(t *testing.T) {
 		`var _ struct{ A int "` + long + `" }`: "",
 	} {
 		file, err := parseSource("new.go", "package p\nfunc _() error {\n"+statement+"\n}")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		got := strings.TrimPrefix(strings.Join(unreadable(file), "\n"), "new.go:3: ")
 		if got != want {
 			t.Errorf("%s: got %q, want %q", statement, got, want)

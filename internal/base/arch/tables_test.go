@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // wholeDatabase are the folders that create, protect or copy all tables alike.
@@ -166,9 +168,7 @@ func TestMentionedTables(t *testing.T) {
 		`"a message from device %s"`:                  nil,
 	} {
 		file, err := parseSource("new.go", "package p; var _ = "+expression)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, err)
 		var got []string
 		for _, m := range mentionedTables(file) {
 			got = append(got, m.table)

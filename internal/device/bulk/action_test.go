@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -15,15 +16,15 @@ func TestLocksAndDeletionsShareCommits(t *testing.T) {
 	commits := 0
 	w.Atomically = func(ctx context.Context, a iam.Actor, org auth.OrgID, edit func(context.Context) error) error {
 		commits++
-		must(t, w.Registry.Atomically(ctx, a, org, edit))
+		require.OK(t, w.Registry.Atomically(ctx, a, org, edit))
 		return nil
 	}
 	for _, step := range []struct{ do, record string }{{Lock, "lock.create"}, {Delete, "device.delete"}} {
 		j, err := w.Begin(ctx, root, ours, NewJob{Action: Action{Do: step.do, Reason: "stolen"}})
-		must(t, err)
-		must(t, w.work(ctx))
+		require.OK(t, err)
+		require.OK(t, w.work(ctx))
 		found, _, err := w.record.Search(ctx, audit.Scope{Org: ours}, audit.Filter{RequestID: j.ID, Action: step.record}, audit.Page{Limit: 100})
-		must(t, err)
+		require.OK(t, err)
 		targets := map[string]bool{}
 		for _, record := range found {
 			targets[record.Target] = true

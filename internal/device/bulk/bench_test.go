@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
@@ -24,7 +25,7 @@ func BenchmarkSearch(b *testing.B) {
 		`INSERT INTO client_state (org, client, kind, type, device, uid, connected, connected_at, disconnected_at, cause, reason, protocol, address, log)
 			SELECT org, 'd:' || org || ':' || type || ':' || id, 1, type, id, uid, created_at % 2 = 0, 1, 1, '', '', '', '', '' FROM device WHERE org = $1`,
 	} {
-		must(b, w.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		require.OK(b, w.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 			_, err := tx.ExecContext(ctx, q, ours)
 			return err
 		}))

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
@@ -22,8 +23,8 @@ func TestJobWithCondition(t *testing.T) {
 		}
 	}
 	j, err := w.Begin(ctx, root, ours, NewJob{Action: Action{Do: Disable}, Filter: Filter{Type: "t", Where: `id != "d003"`}})
-	must(t, err)
-	must(t, w.work(ctx))
+	require.OK(t, err)
+	require.OK(t, w.work(ctx))
 	if now := read(t, w, j); now.State != Done || now.Done != 11 || w.disabled(t, ours) != 11 || j.Note()+now.Note() != "" {
 		t.Errorf("got %+v, want 11 devices", now)
 	}
@@ -33,8 +34,8 @@ func TestJobWithoutDevicesSaysSo(t *testing.T) {
 	w, ctx := newWorld(t, 1), t.Context()
 	for _, filter := range []Filter{{Where: `id = "x"`}, {Prefix: "x"}, {State: Connected}} {
 		j, err := w.Begin(ctx, root, ours, NewJob{Action: Action{Do: Delete}, Filter: filter})
-		must(t, err)
-		must(t, w.work(ctx))
+		require.OK(t, err)
+		require.OK(t, w.work(ctx))
 		if j.Note() == "" || read(t, w, j).Note() == "" {
 			t.Errorf("%+v finds nothing, in silence", filter)
 		}
@@ -44,9 +45,9 @@ func TestJobWithoutDevicesSaysSo(t *testing.T) {
 func TestJobStopsWhenItsMakerLosesDevices(t *testing.T) {
 	for reason, lose := range map[string]func(*world, records.Application) error{
 		`the group "g" was deleted`: func(w *world, key records.Application) error {
-			must(t, w.Devices.DeleteGroup(t.Context(), root, ours, "g"))
+			require.OK(t, w.Devices.DeleteGroup(t.Context(), root, ours, "g"))
 			_, err := w.Devices.CreateGroup(t.Context(), root, records.Group{Org: ours, ID: "g", Where: `type = "t"`})
-			must(t, err)
+			require.OK(t, err)
 			return w.Registry.Applications.SetApplicationRights(t.Context(), root, key)
 		},
 		`has lost the group "g"`: func(w *world, key records.Application) error {
@@ -59,15 +60,15 @@ func TestJobStopsWhenItsMakerLosesDevices(t *testing.T) {
 	} {
 		w, ctx := newWorld(t, atOnce+2), t.Context()
 		_, err := w.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "g"})
-		must(t, err)
-		must(t, w.Devices.ChangeGroupDevices(ctx, root, ours, "g", names("d001", "d101"), nil))
+		require.OK(t, err)
+		require.OK(t, w.Devices.ChangeGroupDevices(ctx, root, ours, "g", names("d001", "d101"), nil))
 		key, _, err := w.Registry.Applications.CreateApplication(ctx, root, records.Application{Org: ours, Role: "owner", Limited: true, Groups: []string{"g"}})
-		must(t, err)
+		require.OK(t, err)
 		j, err := w.Begin(ctx, iam.Actor{Principal: key.Principal()}, ours, NewJob{Action: Action{Do: Disable}})
-		must(t, err)
-		must(t, w.some(ctx, read(t, w, j)))
-		must(t, lose(w, key))
-		must(t, w.work(ctx))
+		require.OK(t, err)
+		require.OK(t, w.some(ctx, read(t, w, j)))
+		require.OK(t, lose(w, key))
+		require.OK(t, w.work(ctx))
 		if j := read(t, w, j); j.State != Stopped || j.Done != 1 || !strings.Contains(j.Problem, reason) {
 			t.Errorf("%s after %d devices: %q, want %q", j.State, j.Done, j.Problem, reason)
 		}
@@ -78,10 +79,10 @@ func TestJobStopsWhenItsMakerLosesDevices(t *testing.T) {
 func TestDeletionsBeforeACrashAreCounted(t *testing.T) {
 	w, ctx := newWorld(t, 30), t.Context()
 	j, err := w.Begin(ctx, root, ours, NewJob{Action: Action{Do: Delete}})
-	must(t, err)
+	require.OK(t, err)
 	_, err = w.do(countingDeletions(ctx, j), j, names("d000", "d001"))
-	must(t, err)
-	must(t, w.work(ctx))
+	require.OK(t, err)
+	require.OK(t, w.work(ctx))
 	if got := read(t, w, j); got.State != Done || got.Done != 30 || got.Note() != "" {
 		t.Errorf("got %+v", got)
 	}
@@ -90,11 +91,11 @@ func TestDeletionsBeforeACrashAreCounted(t *testing.T) {
 func TestJobStopsWhenItsGroupGetsAnotherCondition(t *testing.T) {
 	w, ctx := newWorld(t, 3), t.Context()
 	_, err := w.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "g", Where: `id = "d000"`})
-	must(t, err)
+	require.OK(t, err)
 	j, err := w.Begin(ctx, root, ours, NewJob{Action: Action{Do: Disable}, Filter: Filter{Group: "g"}})
-	must(t, err)
-	must(t, w.Devices.SetGroupCondition(ctx, root, ours, "g", `type = "t"`))
-	must(t, w.work(ctx))
+	require.OK(t, err)
+	require.OK(t, w.Devices.SetGroupCondition(ctx, root, ours, "g", `type = "t"`))
+	require.OK(t, w.work(ctx))
 	if got := read(t, w, j); got.State != Stopped || w.disabled(t, ours) != 0 {
 		t.Errorf("got %+v", got)
 	}

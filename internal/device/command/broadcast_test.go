@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt"
@@ -27,7 +28,7 @@ func startFleet(t *testing.T) *fixture {
 func (f *fixture) broadcast(a iam.Actor, r Request) string {
 	f.t.Helper()
 	b, err := f.StartBroadcast(f.t.Context(), a, f.org, r)
-	f.must(err)
+	require.OK(f.t, err)
 	return b.ID
 }
 
@@ -35,7 +36,7 @@ func (f *fixture) broadcast(a iam.Actor, r Request) string {
 func (f *fixture) afterBatches(n int, id, want string) {
 	f.t.Helper()
 	for range n {
-		f.must(f.queueBatches(f.t.Context()))
+		require.OK(f.t, f.queueBatches(f.t.Context()))
 	}
 	b, err := f.Broadcast(f.t.Context(), f.admin, f.org, id)
 	if got := fmt.Sprintln(b.State, b.Counts, b.Reason); err != nil || !strings.Contains(got, want) {
@@ -55,7 +56,7 @@ func (f *fixture) finds(filter Filter, want int) []Command {
 func TestBroadcast(t *testing.T) {
 	f, ctx := startFleet(t), t.Context()
 	_, err := f.Declare(ctx, f.admin, f.org, "pump", `{"id_field": "id", "commands": [{"name": "stop"}]}`)
-	f.must(err)
+	require.OK(t, err)
 	_, err = f.StartBroadcast(ctx, f.admin, f.org, Request{Type: "pump", Name: "stpo"})
 	f.refused(err, errs.Invalid, "it declares stop")
 	_, err = f.StartBroadcast(ctx, f.admin, f.org, Request{Where: " ", Name: "stop"})
@@ -74,16 +75,16 @@ func TestBroadcast(t *testing.T) {
 		t.Errorf("the payload is %s", m.Payload)
 	}
 	f.becomes(own.ID, Delivered, "")
-	f.must(f.registry.Devices.DeleteDevice(ctx, f.admin, f.org, "pump", "1"))
+	require.OK(t, f.registry.Devices.DeleteDevice(ctx, f.admin, f.org, "pump", "1"))
 	f.ahead.Store(int64(2 * DefaultTTL))
 	for range 2 { // before the ends are stored, and after
 		f.afterBatches(0, id, "map[cancelled:1 delivered:1 expired:2]")
 		f.finds(Filter{Status: Expired, Broadcast: id}, 2)
 		f.finds(Filter{Status: Queued}, 0)
-		f.must(f.sweep(ctx))
+		require.OK(t, f.sweep(ctx))
 	}
 	f.ahead.Store(int64((keptDays + 1) * 24 * time.Hour))
-	f.must(f.sweep(ctx))
+	require.OK(t, f.sweep(ctx))
 	_, err = f.Broadcast(ctx, f.admin, f.org, id)
 	f.refused(err, errs.NotFound, "not found")
 }
@@ -91,29 +92,29 @@ func TestBroadcast(t *testing.T) {
 func TestBroadcastIsCancelledAtOnce(t *testing.T) {
 	f, ctx := startFleet(t), t.Context()
 	sent, err := f.Send(ctx, f.admin, f.org, Request{Type: "pump", Name: "stop"})
-	f.must(err)
+	require.OK(t, err)
 	begun := f.broadcast(f.admin, Request{Type: "pump", Name: "stop"})
 	f.afterBatches(1, begun, "queued:2")
 	for _, id := range []string{sent[0].Broadcast, begun} {
 		_, err := f.CancelBroadcast(ctx, f.admin, f.org, id)
-		f.must(err)
+		require.OK(t, err)
 	}
 	f.send("next", "")
 	f.connect(mqtt.V5, 1).takes("iot-2/cmd/next/fmt/json")
 	for range 2 {
 		f.afterBatches(1, begun, "cancelled map[cancelled:2]")
 		f.finds(Filter{Status: Cancelled}, 7)
-		f.must(f.endCancelled(ctx))
+		require.OK(t, f.endCancelled(ctx))
 	}
 }
 
 func TestBroadcastFailsOnlyUnfitDevices(t *testing.T) {
 	f, ctx := startFleet(t), t.Context()
 	_, err := f.registry.Devices.CreateDeviceType(ctx, f.admin, records.DeviceType{Org: f.org, ID: "valve"})
-	f.must(err)
+	require.OK(t, err)
 	f.newDevice(records.Device{Type: "valve", ID: "1"})
 	_, err = f.Declare(ctx, f.admin, f.org, "valve", `{"id_field": "id"}`)
-	f.must(err)
+	require.OK(t, err)
 	id := f.broadcast(f.admin, Request{Where: `id = "1"`, Name: "stop", Format: Text})
 	f.afterBatches(4, id, "queued map[failed:1 queued:1]")
 	f.becomes(f.finds(Filter{Status: Failed}, 1)[0].ID, Failed, "must be a JSON object")
@@ -130,11 +131,11 @@ func TestRestoreStopsBroadcast(t *testing.T) {
 func TestBroadcastOfLimitedSender(t *testing.T) {
 	f, ctx := startFleet(t), t.Context()
 	_, err := f.registry.Devices.CreateGroup(ctx, f.admin, records.Group{Org: f.org, ID: "north"})
-	f.must(err)
-	f.must(f.registry.Devices.ChangeGroupDevices(ctx, f.admin, f.org, "north", []records.DeviceName{{Type: "pump", ID: "1"}, pump}, nil))
+	require.OK(t, err)
+	require.OK(t, f.registry.Devices.ChangeGroupDevices(ctx, f.admin, f.org, "north", []records.DeviceName{{Type: "pump", ID: "1"}, pump}, nil))
 	key := records.Application{Org: f.org, Role: "owner", Limited: true, Groups: []string{"north"}}
 	key, _, err = f.registry.Applications.CreateApplication(ctx, f.admin, key)
-	f.must(err)
+	require.OK(t, err)
 	limited := iam.Actor{Principal: key.Principal()}
 	own := f.broadcast(limited, Request{Type: "pump", Name: "stop"})
 	others := f.broadcast(f.admin, Request{Type: "pump", Name: "stop"})
@@ -144,7 +145,7 @@ func TestBroadcastOfLimitedSender(t *testing.T) {
 		t.Errorf("it sees %d broadcasts: %v", len(seen), err)
 	}
 	f.afterBatches(1, own, "queueing map[queued:1]")
-	f.must(f.registry.Applications.SetApplicationDisabled(ctx, f.admin, f.org, limited.Principal.ID, true))
+	require.OK(t, f.registry.Applications.SetApplicationDisabled(ctx, f.admin, f.org, limited.Principal.ID, true))
 	f.afterBatches(1, own, "stopped map[queued:1] its sender may no longer")
 	f.newOrg(records.ProfileIoT2, records.DeviceType{ID: "pump"})
 	_, err = f.Broadcast(ctx, f.admin, f.org, own)
@@ -154,11 +155,11 @@ func TestBroadcastOfLimitedSender(t *testing.T) {
 func TestBroadcastStopsWhenItsSenderLosesDevices(t *testing.T) {
 	f, ctx := startFleet(t), t.Context()
 	_, err := f.registry.Devices.CreateGroup(ctx, f.admin, records.Group{Org: f.org, ID: "north"})
-	f.must(err)
+	require.OK(t, err)
 	members := []records.DeviceName{{Type: "pump", ID: "1"}, {Type: "pump", ID: "3"}, {Type: "pump", ID: "4"}}
-	f.must(f.registry.Devices.ChangeGroupDevices(ctx, f.admin, f.org, "north", members, nil))
+	require.OK(t, f.registry.Devices.ChangeGroupDevices(ctx, f.admin, f.org, "north", members, nil))
 	key, _, err := f.registry.Applications.CreateApplication(ctx, f.admin, records.Application{Org: f.org, Role: "owner"})
-	f.must(err)
+	require.OK(t, err)
 	begin := func() string {
 		id := f.broadcast(iam.Actor{Principal: key.Principal()}, Request{Type: "pump", Name: "stop"})
 		f.afterBatches(1, id, "queueing")
@@ -167,17 +168,17 @@ func TestBroadcastStopsWhenItsSenderLosesDevices(t *testing.T) {
 
 	id := begin()
 	key.Limited, key.Groups = true, []string{"north"}
-	f.must(f.registry.Applications.SetApplicationRights(ctx, f.admin, key))
+	require.OK(t, f.registry.Applications.SetApplicationRights(ctx, f.admin, key))
 	f.afterBatches(1, id, "stopped map[queued:2] the account that began it has been limited")
 
 	f.afterBatches(3, begin(), "queued map[queued:3]")
 
 	id = begin()
-	f.must(f.registry.Devices.ChangeGroupDevices(ctx, f.admin, f.org, "north", nil, members[2:]))
+	require.OK(t, f.registry.Devices.ChangeGroupDevices(ctx, f.admin, f.org, "north", nil, members[2:]))
 	f.afterBatches(3, id, "stopped map[queued:2] 1 of its 3 devices left")
 
 	id = begin()
-	f.must(f.registry.Devices.DeleteGroup(ctx, f.admin, f.org, "north"))
+	require.OK(t, f.registry.Devices.DeleteGroup(ctx, f.admin, f.org, "north"))
 	f.afterBatches(1, id, `stopped map[queued:1] the group "north" was deleted`)
 }
 
@@ -193,7 +194,7 @@ func BenchmarkBroadcast(b *testing.B) {
 // addOffline adds n pumps.
 func (f *fixture) addOffline(n int) {
 	ctx := iam.ForOrg(f.t.Context(), f.org)
-	f.must(f.cfg.DB.Update(ctx, func(tx *store.Tx) error {
+	require.OK(f.t, f.cfg.DB.Update(ctx, func(tx *store.Tx) error {
 		return store.Exec(ctx, tx, `WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < $2)
 			INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at)
 			SELECT $1, 'pump', '0' || i, '0' || i, 'Device', $3, 1, 1 FROM n`, f.org, n, []byte{0})
@@ -210,7 +211,7 @@ func TestDraftKnowsWhoReceivesItAndHow(t *testing.T) {
 		t.Run("", func(t *testing.T) {
 			f := begin(t)
 			sent, err := f.Send(t.Context(), f.admin, f.org, Request{Where: `id = "7"`, Name: "stop"})
-			f.must(err)
+			require.OK(t, err)
 			var got []string
 			for _, r := range sent[0].recipients {
 				got = append(got, r.Who.ID)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -37,7 +38,7 @@ func TestCommandsWaitAndKeepTheirOrder(t *testing.T) {
 		t.Errorf("got %s with %+v", m.Payload, p)
 	}
 	f.becomes(stop, Queued, "not yet acknowledged")
-	f.must(device.Answer(mqtt.PUBACK, m.PacketID(), mqtt.Success))
+	require.OK(t, device.Answer(mqtt.PUBACK, m.PacketID(), mqtt.Success))
 	device.takes(nextTopic)
 	f.becomes(next, Delivered, "")
 
@@ -66,7 +67,7 @@ func TestEndedCommandsAreNotSent(t *testing.T) {
 	f.ahead.Store(int64(time.Second))
 	expired, cancelled := f.send("expired", ""), f.send("cancelled", "")
 	_, err := f.Cancel(t.Context(), f.admin, f.org, cancelled)
-	f.must(err)
+	require.OK(t, err)
 	f.ahead.Store(int64(2 * time.Hour))
 	next := f.send("next", "")
 	f.connect(mqtt.V311, 1).takes(nextTopic)
@@ -74,13 +75,13 @@ func TestEndedCommandsAreNotSent(t *testing.T) {
 	for range 2 {
 		f.becomes(restored, Cancelled, "restored from a backup")
 		f.becomes(expired, Expired, "never sent")
-		f.must(f.sweep(t.Context()))
+		require.OK(t, f.sweep(t.Context()))
 	}
 	_, err = f.Cancel(t.Context(), f.admin, f.org, next)
 	f.refused(err, errs.Conflict, "delivered")
 
 	f.ahead.Store(int64(keptDays*24*time.Hour + time.Hour))
-	f.must(f.sweep(t.Context()))
+	require.OK(t, f.sweep(t.Context()))
 	left, _, err := f.List(t.Context(), f.admin, f.org, records.DeviceName{}, iam.Page{})
 	if err != nil || len(left) != 1 || left[0].ID != next {
 		t.Errorf("left are %+v: %v", left, err)
@@ -101,7 +102,7 @@ func TestUnacknowledgedCommands(t *testing.T) {
 	stop, next := f.send("stop", ""), f.send("next", "")
 	device.gets(stopTopic)
 	_, err := f.Cancel(t.Context(), f.admin, f.org, stop)
-	f.must(err)
+	require.OK(t, err)
 	f.becomes(stop, Cancelled, "may have arrived")
 	device.gets(nextTopic)
 	device.reply(stopReply, stop, "")
@@ -129,7 +130,7 @@ func TestRepliesWithoutProperties(t *testing.T) {
 	f.hasOutcome(third, Succeeded, "", "done")
 
 	_, err := f.Declare(t.Context(), f.admin, f.org, "pump", `{"id_field": "id"}`)
-	f.must(err)
+	require.OK(t, err)
 	first, second = f.send("stop", `{"ramp": 5}`), f.send("stop", "")
 	if m := device.takes(stopTopic); string(m.Payload) != `{"id":"`+first+`","ramp": 5}` {
 		t.Errorf("got %s", m.Payload)
@@ -143,12 +144,12 @@ func TestRepliesWithoutProperties(t *testing.T) {
 func TestGatewayReceivesAndReplies(t *testing.T) {
 	f := start(t)
 	_, err := f.registry.Devices.CreateDeviceType(t.Context(), f.admin, records.DeviceType{Org: f.org, ID: "hub", Class: records.ClassGateway})
-	f.must(err)
+	require.OK(t, err)
 	token := f.newDevice(records.Device{Type: "hub", ID: "1"})
 	f.newDevice(records.Device{Type: "pump", ID: "8", Gateway: "hub:1"})
 	other := f.send("stop", "")
 	id, err := f.try(f.admin, Request{Devices: []records.DeviceName{{Type: "pump", ID: "8"}}, Name: "stop"})
-	f.must(err)
+	require.OK(t, err)
 	gateway := f.dial(mqtt.V5, "g:"+string(f.org)+":hub:1", "use-token-auth", token, "iot-2/type/+/id/+/cmd/+/fmt/+", 1)
 	m := gateway.takes("iot-2/type/pump/id/8/cmd/stop/fmt/json")
 	gateway.reply(m.Properties().ResponseTopic.Or(""), other, "")
@@ -169,7 +170,7 @@ func TestOwnTopicsAndUsers(t *testing.T) {
 	passwords := map[string]secret.String{}
 	connect := func(name, filter string) peer {
 		_, password, err := f.registry.Users.CreateUser(t.Context(), f.admin, records.User{Org: f.org, Name: name, Rules: records.Everything()})
-		f.must(err)
+		require.OK(t, err)
 		passwords[name] = password
 		return f.dial(mqtt.V311, name, string(f.org)+"/"+name, password, filter, 1)
 	}
@@ -186,15 +187,15 @@ func TestOwnTopicsAndUsers(t *testing.T) {
 
 	// Many devices share the user that has registered them. Only a subscription that names one counts.
 	registered := records.Device{Type: "pump", ID: "8", Maker: auth.Principal{Org: f.org, Kind: auth.User, ID: "observer"}}
-	f.must(f.registry.Devices.RegisterSighted(t.Context(), f.org, []records.Device{registered}))
+	require.OK(t, f.registry.Devices.RegisterSighted(t.Context(), f.org, []records.Device{registered}))
 	observer.takes("stat/7/RESULT")
 	id, err := f.try(f.admin, Request{Devices: []records.DeviceName{{Type: "pump", ID: "8"}}, Name: "POWER"})
-	f.must(err)
+	require.OK(t, err)
 	f.dial(mqtt.V311, "8", string(f.org)+"/observer", passwords["observer"], "cmnd/8/#", 1).takes("cmnd/8/POWER")
 	f.becomes(id, Delivered, "")
 
 	_, err = f.registry.Devices.SetMapping(t.Context(), f.admin, f.org, "pump", &mapping.Mapping{Events: []string{"stat/{device}"}})
-	f.must(err)
+	require.OK(t, err)
 	_, err = f.try(f.admin, Request{Name: "POWER"})
 	f.refused(err, errs.Conflict, "no topics for commands")
 }
@@ -205,7 +206,7 @@ func TestReplySkipsCommandsSentWithoutAReplyTopic(t *testing.T) {
 	f.newOrg(records.ProfilePlain, records.DeviceType{ID: "pump", Mapping: &topics})
 	f.newDevice(records.Device{Type: "pump", ID: "7"})
 	_, password, err := f.registry.Users.CreateUser(t.Context(), f.admin, records.User{Org: f.org, Name: "7", Rules: records.Everything()})
-	f.must(err)
+	require.OK(t, err)
 	device := f.dial(mqtt.V311, "7", string(f.org)+"/7", password, "cmnd/7/POWER", 1)
 	earlier := f.send("POWER", "ON")
 	device.takes("cmnd/7/POWER")
@@ -214,7 +215,7 @@ func TestReplySkipsCommandsSentWithoutAReplyTopic(t *testing.T) {
 
 	topics.Replies = []string{"stat/{device}/RESULT"}
 	_, err = f.registry.Devices.SetMapping(t.Context(), f.admin, f.org, "pump", &topics)
-	f.must(err)
+	require.OK(t, err)
 	device = f.dial(mqtt.V311, "7", string(f.org)+"/7", password, "cmnd/7/#", 1)
 	device.takes("cmnd/7/Dimmer")
 	device.reply("stat/7/RESULT", "", `{"Dimmer":50}`)
@@ -229,22 +230,22 @@ func TestRights(t *testing.T) {
 	f.newDevice(records.Device{Type: "pump", ID: "8"})
 	for group, d := range map[string]records.DeviceName{"north": pump, "south": outside} {
 		_, err := f.registry.Devices.CreateGroup(ctx, f.admin, records.Group{Org: f.org, ID: group})
-		f.must(err)
-		f.must(f.registry.Devices.ChangeGroupDevices(ctx, f.admin, f.org, group, []records.DeviceName{d}, nil))
+		require.OK(t, err)
+		require.OK(t, f.registry.Devices.ChangeGroupDevices(ctx, f.admin, f.org, group, []records.DeviceName{d}, nil))
 	}
 	key := func(role string) iam.Actor {
 		app, _, err := f.registry.Applications.CreateApplication(ctx, f.admin,
 			records.Application{Org: f.org, Name: role, Role: role, Limited: true, Groups: []string{"north"}})
-		f.must(err)
+		require.OK(t, err)
 		return iam.Actor{Principal: auth.Principal{Org: f.org, Kind: auth.Application, ID: app.Key}}
 	}
 	operator, analyst := key("PD_OPERATOR_APP"), key("PD_ANALYST_USER")
 	hidden, err := f.try(f.admin, Request{Group: "south", Name: "stop"})
-	f.must(err)
+	require.OK(t, err)
 	own, err := f.try(operator, Request{Group: "north", Name: "stop"})
-	f.must(err)
+	require.OK(t, err)
 
-	f.must(f.registry.Devices.SetDeviceDisabled(ctx, f.admin, f.org, "pump", "8", true))
+	require.OK(t, f.registry.Devices.SetDeviceDisabled(ctx, f.admin, f.org, "pump", "8", true))
 	_, err = f.try(f.admin, Request{Devices: []records.DeviceName{outside}, Name: "stop"})
 	f.refused(err, errs.Conflict, "disabled")
 	_, err = f.try(operator, Request{Group: "south", Name: "stop"})
@@ -267,7 +268,7 @@ func TestRights(t *testing.T) {
 	_, err = f.try(operator, Request{Type: "pmup", Name: "stop"})
 	f.refused(err, errs.NotFound, "pmup")
 
-	f.must(f.registry.Devices.ChangeGroupDevices(ctx, f.admin, f.org, "north", nil, []records.DeviceName{pump}))
+	require.OK(t, f.registry.Devices.ChangeGroupDevices(ctx, f.admin, f.org, "north", nil, []records.DeviceName{pump}))
 	f.send("next", "")
 	f.connect(mqtt.V5, 1).takes(nextTopic)
 	f.becomes(own, Cancelled, "sender may no longer")
@@ -292,7 +293,7 @@ func TestBadInput(t *testing.T) {
 	}
 	_, err := f.Declare(t.Context(), f.admin, f.org, "pump",
 		`{"commands": [{"name": "stop", "expires_seconds": 7200, "schema": {"properties": {"ramp": {"maximum": 60}}}}]}`)
-	f.must(err)
+	require.OK(t, err)
 	for want, r := range map[string]Request{
 		"it declares stop":         {Name: "stpo"},
 		"name must have":           {Name: "a/#"},
@@ -311,7 +312,7 @@ func TestBadInput(t *testing.T) {
 	_, err = f.try(f.admin, Request{Name: "stop"})
 	f.refused(err, errs.Exhausted, "100 commands queued")
 	first, next, err := f.List(t.Context(), f.admin, f.org, pump, iam.Page{})
-	f.must(err)
+	require.OK(t, err)
 	rest, _, err := f.List(t.Context(), f.admin, f.org, pump, iam.Page{After: next})
 	if err != nil || len(first)+len(rest) != maxDeviceQueue || rest[0].Expires.Sub(rest[0].Created) != 2*time.Hour {
 		t.Errorf("the pages have %d and %d commands: %v", len(first), len(rest), err)
@@ -358,7 +359,7 @@ func TestManagementRequestsAreListed(t *testing.T) {
 	f.connect(mqtt.V311, 1).reply("iotdevice-1/mgmt/manage", "", `{"d": {"supports": {"deviceActions": true}}, "reqId": "1"}`)
 	f.send("first", "")
 	_, err := f.cfg.Manage.Initiate(t.Context(), f.admin, f.org, mgmt.NewRequest{Action: mgmt.Reboot, Devices: []records.DeviceName{pump}})
-	f.must(err)
+	require.OK(t, err)
 	f.send("last", "")
 	page := iam.Page{Limit: 1}
 	for _, want := range []string{"last", mgmt.Reboot, "first"} {

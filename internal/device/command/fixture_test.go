@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/broker"
 	"github.com/keepmq/keepmq/internal/device/downlink"
@@ -78,7 +79,7 @@ func start(t testing.TB) *fixture {
 	r := base.Registry
 	f.registry = r
 	engine, err := partition.OpenLocal(context.Background(), base.EngineOptions())
-	f.must(err)
+	require.OK(t, err)
 	var b *broker.Broker
 	dispatcher := downlink.New(downlink.Config{Brokers: func() downlink.Brokers { return b }, Recipients: downlink.Recipients(db), Log: log})
 	manage := mgmt.New(mgmt.Config{DB: db, Devices: r.Devices, Engine: engine, Log: log})
@@ -98,17 +99,17 @@ func start(t testing.TB) *fixture {
 			}
 		},
 	})
-	f.must(err)
+	require.OK(t, err)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	f.must(err)
+	require.OK(t, err)
 	f.login = client.Config{Address: listener.Addr().String(), TLS: trusting(keys), CleanStart: true, Relay: true}
 	var running sync.WaitGroup
 	running.Go(func() { _ = b.Serve(listener) })
 	running.Go(func() { dispatcher.Run(ctx) })
 	t.Cleanup(func() {
-		f.must(b.Shutdown(context.Background()))
+		require.OK(t, b.Shutdown(context.Background()))
 		running.Wait()
-		f.must(engine.Close())
+		require.OK(t, engine.Close())
 	})
 	f.newOrg(records.ProfileIoT2, records.DeviceType{ID: pump.Type})
 	f.token = f.newDevice(records.Device{Type: pump.Type, ID: pump.ID})
@@ -121,13 +122,6 @@ func trusting(s *httptest.Server) *tls.Config {
 	return &tls.Config{RootCAs: roots}
 }
 
-func (f *fixture) must(err error) {
-	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
-}
-
 func (f *fixture) refused(err error, code errs.Code, text string) {
 	f.t.Helper()
 	if errs.CodeOf(err) != code || !strings.Contains(errs.Message(err), text) {
@@ -138,16 +132,16 @@ func (f *fixture) refused(err error, code errs.Code, text string) {
 // newOrg makes the fixture go on in a new organisation.
 func (f *fixture) newOrg(profile string, typ records.DeviceType) {
 	org, err := f.registry.Orgs.CreateOrg(f.t.Context(), f.admin, records.Org{Profile: profile})
-	f.must(err)
+	require.OK(f.t, err)
 	f.org, typ.Org = org.ID, org.ID
 	_, err = f.registry.Devices.CreateDeviceType(f.t.Context(), f.admin, typ)
-	f.must(err)
+	require.OK(f.t, err)
 }
 
 func (f *fixture) newDevice(d records.Device) secret.String {
 	d.Org = f.org
 	_, token, err := f.registry.Devices.CreateDevice(f.t.Context(), f.admin, d)
-	f.must(err)
+	require.OK(f.t, err)
 	return token
 }
 
@@ -165,7 +159,7 @@ func (f *fixture) try(a iam.Actor, r Request) (string, error) {
 func (f *fixture) send(name, payload string) (id string) {
 	f.t.Helper()
 	id, err := f.try(f.admin, Request{Name: name, Payload: []byte(payload)})
-	f.must(err)
+	require.OK(f.t, err)
 	return id
 }
 
@@ -174,7 +168,7 @@ func (f *fixture) becomes(id string, status Status, reason string) Command {
 	f.t.Helper()
 	for deadline := time.Now().Add(testTimeout); ; time.Sleep(2 * time.Millisecond) {
 		c, err := f.Get(f.t.Context(), f.admin, f.org, id)
-		f.must(err)
+		require.OK(f.t, err)
 		if c.Status == status && strings.Contains(c.Reason, reason) {
 			return c
 		}
@@ -195,10 +189,10 @@ func (f *fixture) dial(v mqtt.Version, id, user string, password secret.String, 
 	login := f.login
 	login.Version, login.ClientID, login.Username, login.Password = v, id, user, password
 	c, err := client.Dial(f.t.Context(), login)
-	f.must(err)
+	require.OK(f.t, err)
 	f.t.Cleanup(c.Abort)
 	_, err = c.Subscribe(f.t.Context(), mqtt.Subscription{Filter: filter, QoS: qos})
-	f.must(err)
+	require.OK(f.t, err)
 	return peer{c, f}
 }
 
@@ -223,7 +217,7 @@ func (p peer) gets(topic string) client.Message {
 func (p peer) takes(topic string) client.Message {
 	p.f.t.Helper()
 	m := p.gets(topic)
-	p.f.must(p.Answer(mqtt.PUBACK, m.PacketID(), mqtt.Success))
+	require.OK(p.f.t, p.Answer(mqtt.PUBACK, m.PacketID(), mqtt.Success))
 	return m
 }
 
@@ -237,5 +231,5 @@ func (p peer) tryReply(topic, id, payload string) error {
 
 func (p peer) reply(topic, id, payload string) {
 	p.f.t.Helper()
-	p.f.must(p.tryReply(topic, id, payload))
+	require.OK(p.f.t, p.tryReply(topic, id, payload))
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt"
@@ -101,7 +102,7 @@ func TestJobsThatEnd(t *testing.T) {
 	f.ahead.Add(int64(2 * time.Hour))
 	for range 2 {
 		f.becomes(slow, Expired, "step timeout")
-		f.must(f.sweep(t.Context()))
+		require.OK(t, f.sweep(t.Context()))
 	}
 	device.asks(slow+"/update", `{"status": "SUCCEEDED"}`, "accepted", "")
 	f.becomes(slow, Succeeded, "")
@@ -109,7 +110,7 @@ func TestJobsThatEnd(t *testing.T) {
 	cancelled, restored := f.send("cancelled", ""), f.send("restored", "")
 	device.asks("start-next", "", "accepted", cancelled)
 	_, err := f.Cancel(t.Context(), f.admin, f.org, cancelled)
-	f.must(err)
+	require.OK(t, err)
 	device.asks(cancelled+"/update", `{"status": "IN_PROGRESS"}`, "rejected", "CANCELED")
 	device.asks("start-next", "", "accepted", restored)
 	f.restored.Store(f.now().UnixMicro())
@@ -122,7 +123,7 @@ func TestJobRefusals(t *testing.T) {
 	device := f.thing("$aws/things/7/shadow/#")
 	f.newDevice(records.Device{Type: "pump", ID: "8"})
 	other, err := f.try(f.admin, Request{Devices: []records.DeviceName{{Type: "pump", ID: "8"}}, Name: "stop"})
-	f.must(err)
+	require.OK(t, err)
 	device.asks(other+"/get", "", "rejected", "ResourceNotFound")
 	device.asks(other+"/update", `{"status": "SUCCEEDED"}`, "rejected", "ResourceNotFound")
 	device.asks("get", "{", "rejected", "InvalidJson")
@@ -135,10 +136,10 @@ func TestJobRefusals(t *testing.T) {
 	f.refused(err, errs.Invalid, "job document")
 
 	app, _, err := f.registry.Applications.CreateApplication(t.Context(), f.admin, records.Application{Org: f.org, Name: "a", Role: "PD_OPERATOR_APP"})
-	f.must(err)
+	require.OK(t, err)
 	revoked, err := f.try(iam.Actor{Principal: auth.Principal{Org: f.org, Kind: auth.Application, ID: app.Key}}, Request{Name: "stop"})
-	f.must(err)
-	f.must(f.registry.Applications.DeleteApplication(t.Context(), f.admin, f.org, app.Key))
+	require.OK(t, err)
+	require.OK(t, f.registry.Applications.DeleteApplication(t.Context(), f.admin, f.org, app.Key))
 	f.thing("$aws/things/7/shadow/#").asks("start-next", "", "accepted", `{"timestamp":T}`)
 	f.becomes(revoked, Cancelled, "sender may no longer")
 }
@@ -167,7 +168,7 @@ func TestJobsOfABroadcastShareTheirDeadline(t *testing.T) {
 	keeps := func(things, slots int) {
 		t.Helper()
 		for deadline := time.Now().Add(testTimeout); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
-			f.must(f.jobs.wakeDue(t.Context()))
+			require.OK(t, f.jobs.wakeDue(t.Context()))
 			f.jobs.mu.Lock()
 			reached := len(f.jobs.things) == things && len(f.jobs.deadlines.slots) == slots
 			f.jobs.mu.Unlock()

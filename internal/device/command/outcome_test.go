@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
@@ -20,7 +21,7 @@ func (f *fixture) hasOutcome(id string, status Status, doubt Doubt, reply string
 func (f *fixture) declare(text string) {
 	f.t.Helper()
 	_, err := f.Declare(f.t.Context(), f.admin, f.org, "pump", text)
-	f.must(err)
+	require.OK(f.t, err)
 }
 
 // r-map/rmap #439
@@ -83,14 +84,14 @@ func TestUnsubscribedCommandIsOvertaken(t *testing.T) {
 	if m, err := (source{f.Service}).Next(t.Context(), held.Device); err != nil || len(m.Later) > 0 {
 		t.Errorf("in strict order, %+v may be overtaken: %v", m, err)
 	}
-	f.must(f.Undeclare(t.Context(), f.admin, f.org, "pump"))
+	require.OK(t, f.Undeclare(t.Context(), f.admin, f.org, "pump"))
 	f.send("stop", "2")
 	for _, want := range []string{"1", "2"} {
 		if got := string(device.takes(stopTopic).Payload); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
-	f.must(f.registry.Devices.SetDeviceDisabled(t.Context(), f.admin, f.org, "pump", "7", true))
+	require.OK(t, f.registry.Devices.SetDeviceDisabled(t.Context(), f.admin, f.org, "pump", "7", true))
 	f.becomes(misspelt, Queued, "disabled")
 }
 
@@ -112,7 +113,7 @@ func TestCommandFindsTheDevicesTemplate(t *testing.T) {
 	f.newOrg(records.ProfilePlain, records.DeviceType{ID: "pump", Mapping: &topics})
 	f.newDevice(records.Device{Type: "pump", ID: "7"})
 	_, password, err := f.registry.Users.CreateUser(t.Context(), f.admin, records.User{Org: f.org, Name: "7", Rules: records.Everything()})
-	f.must(err)
+	require.OK(t, err)
 	id := f.send("POWER", "ON")
 	f.dial(mqtt.V311, "7", string(f.org)+"/7", password, "a/7/cmnd/#", 1).takes("a/7/cmnd/POWER")
 	f.becomes(id, Delivered, "")

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/selector"
@@ -136,7 +137,7 @@ func devicesChangeGroup(w *world) {
 	w.step(commit)
 	joining := []records.DeviceName{w.lamps[0], w.lamps[last]}
 	leaving := []records.DeviceName{w.lamps[1], w.lamps[last-1]}
-	w.check(w.Devices.ChangeGroupDevices(w.t.Context(), root, ours, "north", joining, leaving))
+	require.OK(w.t, w.Devices.ChangeGroupDevices(w.t.Context(), root, ours, "north", joining, leaving))
 	w.finish()
 	w.expect(slices.Concat(w.lamps[1:last-1], w.lamps[last:]), "")
 }
@@ -168,14 +169,14 @@ func (w *world) stopsAfter(s selector.Selector, reason string, change func()) {
 
 func accountDisabled(w *world) {
 	w.stopsAfter(allLamps, anyReason, func() {
-		w.check(w.Applications.SetApplicationDisabled(w.t.Context(), root, ours, w.actor().Principal.ID, true))
+		require.OK(w.t, w.Applications.SetApplicationDisabled(w.t.Context(), root, ours, w.actor().Principal.ID, true))
 	})
 }
 
 func accountLosesPermission(w *world) {
 	w.stopsAfter(allLamps, anyReason, func() {
 		w.key.Role = "PD_READER_USER"
-		w.check(w.Applications.SetApplicationRights(w.t.Context(), root, w.key))
+		require.OK(w.t, w.Applications.SetApplicationRights(w.t.Context(), root, w.key))
 	})
 }
 
@@ -196,7 +197,7 @@ func groupReplaced(w *world) {
 	w.group("south", w.lamps[:1])
 	w.limitTo("north", "south")
 	w.stopsAfter(allLamps, `the group "south" was deleted`, func() {
-		w.check(w.Devices.DeleteGroup(w.t.Context(), root, ours, "south"))
+		require.OK(w.t, w.Devices.DeleteGroup(w.t.Context(), root, ours, "south"))
 		w.group("south", w.lamps[:1])
 		w.limitTo("north", "south")
 	})
@@ -205,9 +206,9 @@ func groupReplaced(w *world) {
 func conditionChanged(w *world) {
 	w.deleteAfter(w.lamps[w.user.batch]) // a larger group would be filled in the background
 	_, err := w.Devices.CreateGroup(w.t.Context(), root, records.Group{Org: ours, ID: "north", Where: `id != "x"`})
-	w.check(err)
+	require.OK(w.t, err)
 	w.stopsAfter(selector.Selector{Group: "north"}, `the condition of the group "north" was changed`, func() {
-		w.check(w.Devices.SetGroupCondition(w.t.Context(), root, ours, "north", `id != "y"`))
+		require.OK(w.t, w.Devices.SetGroupCondition(w.t.Context(), root, ours, "north", `id != "y"`))
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/automation"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/nameset"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/schedule"
 	"github.com/keepmq/keepmq/internal/device/bulk"
 	"github.com/keepmq/keepmq/internal/device/command"
@@ -77,12 +78,12 @@ type plainJob struct {
 func startPlain(w *world, s selector.Selector) job {
 	j := &plainJob{w: w, selector: s, status: status{running: true}}
 	ctx, walk, err := j.walk(w.t.Context())
-	w.check(err)
+	require.OK(w.t, err)
 	j.baseline, err = walk.Begin(ctx, 0)
-	w.check(err)
+	require.OK(w.t, err)
 	stored := func() string {
 		baseline, err := json.Marshal(j.baseline)
-		w.check(err)
+		require.OK(w.t, err)
 		return j.cursor.String() + string(baseline)
 	}
 	return job{run: j.step, status: func() status { return j.status }, stored: stored}
@@ -139,12 +140,12 @@ func startBulk(w *world, filter bulk.Filter) job {
 	c.Inventory = inventory.New(inventory.Config{DB: db, Devices: w.Devices, Presence: c.Presence, Refusals: w.RefusalLog, Log: log, Alarms: noAlarms})
 	service := bulk.New(c)
 	begun, err := service.Begin(ctx, w.actor(), ours, bulk.NewJob{Action: bulk.Action{Do: bulk.Disable}, Filter: filter})
-	w.check(err)
+	require.OK(w.t, err)
 	return job{
 		run: service.Run,
 		status: func() status {
 			j, _, err := service.Job(ctx, root, ours, begun.ID)
-			w.check(err)
+			require.OK(w.t, err)
 			return status{running: j.State == bulk.Running, reason: j.Problem, count: int(j.Done)}
 		},
 		stored: func() string { return w.column(`SELECT position || filter FROM device_job`)[0] },
@@ -160,12 +161,12 @@ func (w *world) commands() *command.Service {
 func startBroadcast(w *world, s selector.Selector) job {
 	ctx, service := w.t.Context(), w.commands()
 	begun, err := service.StartBroadcast(ctx, w.actor(), ours, command.Request{Type: s.Type, Group: s.Group, Where: s.Where, Name: "on"})
-	w.check(err)
+	require.OK(w.t, err)
 	return job{
 		run: service.Run,
 		status: func() status {
 			b, err := service.Broadcast(ctx, root, ours, begun.ID)
-			w.check(err)
+			require.OK(w.t, err)
 			return status{running: b.State == command.BroadcastQueueing, reason: b.Reason, count: b.Total}
 		},
 		stored: func() string { return w.column(`SELECT position || request FROM command_broadcast`)[0] },
@@ -182,13 +183,13 @@ func startAutomation(w *world, s selector.Selector) job {
 	})
 	once := schedule.Spec{Once: strconv.Itoa(time.Now().Year()+2) + "-01-01", At: "12:00", Zone: "UTC"}
 	d := automation.Definition{Name: "on", Spec: once, Command: "on", Type: s.Type, Group: s.Group, Where: s.Where}
-	w.check(iamtest.Second(service.Create(ctx, w.actor(), ours, d)))
-	w.check(iamtest.Second(service.Start(ctx, w.actor(), ours, d.Name, "", false)))
+	require.OK(w.t, iamtest.Second(service.Create(ctx, w.actor(), ours, d)))
+	require.OK(w.t, iamtest.Second(service.Start(ctx, w.actor(), ours, d.Name, "", false)))
 	return job{
 		run: service.Run,
 		status: func() status {
 			runs, _, err := service.Runs(ctx, root, ours, d.Name, iam.Page{})
-			w.check(err)
+			require.OK(w.t, err)
 			_, reason, _ := strings.Cut(runs[0].Summary, "; ") // it follows the counts
 			return status{running: runs[0].State == automation.Running, reason: reason, count: runs[0].Counts[string(command.Queued)]}
 		},

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -51,8 +52,8 @@ func newWorld(t *testing.T, u user, lamps int) *world {
 	w := &world{Registry: base.Registry, t: t, base: base, db: &stoppingDB{DB: base.DB}, user: u}
 	const firstID = 100_000
 	for org, n := range map[auth.OrgID]int{ours: lamps, theirs: 3} {
-		w.check(iamtest.Second(w.Orgs.CreateOrg(ctx, root, records.Org{ID: org, Profile: records.ProfileIoT2})))
-		w.check(iamtest.Second(w.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: org, ID: "lamp"})))
+		require.OK(t, iamtest.Second(w.Orgs.CreateOrg(ctx, root, records.Org{ID: org, Profile: records.ProfileIoT2})))
+		require.OK(t, iamtest.Second(w.Devices.CreateDeviceType(ctx, root, records.DeviceType{Org: org, ID: "lamp"})))
 		w.exec(`WITH RECURSIVE n (i) AS (SELECT CAST($2 AS INTEGER) UNION ALL SELECT i + 1 FROM n WHERE i + 1 < $3)
 			INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at)
 			SELECT $1, 'lamp', '0' || i, CAST($4 AS TEXT) || i, 'Device', $5, 1, 1 FROM n`, org, firstID, firstID+n, string(org), []byte{0})
@@ -61,14 +62,9 @@ func newWorld(t *testing.T, u user, lamps int) *world {
 		w.lamps = append(w.lamps, lamp(fmt.Sprint("0", firstID+i)))
 	}
 	key, _, err := w.Applications.CreateApplication(ctx, root, records.Application{Org: ours, Role: "owner"})
-	w.check(err)
+	require.OK(t, err)
 	w.key = key
 	return w
-}
-
-func (w *world) check(err error) {
-	w.t.Helper()
-	iamtest.Check(w.t, err)
 }
 
 func (w *world) actor() iam.Actor { return iam.Actor{Principal: w.key.Principal()} }
@@ -76,25 +72,25 @@ func (w *world) actor() iam.Actor { return iam.Actor{Principal: w.key.Principal(
 func (w *world) exec(query string, args ...any) {
 	w.t.Helper()
 	ctx := store.ForAll(w.t.Context())
-	w.check(w.base.DB.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, query, args...) }))
+	require.OK(w.t, w.base.DB.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, query, args...) }))
 }
 
 func (w *world) column(query string, args ...any) []string {
 	w.t.Helper()
 	all, err := store.Column[string](store.ForAll(w.t.Context()), w.base.DB, query, args...)
-	w.check(err)
+	require.OK(w.t, err)
 	return all
 }
 
 func (w *world) add(names ...records.DeviceName) {
 	for _, d := range names {
-		w.check(iamtest.Third(w.Devices.CreateDevice(w.t.Context(), root, records.Device{Org: ours, Type: d.Type, ID: d.ID})))
+		require.OK(w.t, iamtest.Third(w.Devices.CreateDevice(w.t.Context(), root, records.Device{Org: ours, Type: d.Type, ID: d.ID})))
 	}
 }
 
 func (w *world) delete(names ...records.DeviceName) {
 	for _, d := range names {
-		w.check(w.Devices.DeleteDevice(w.t.Context(), root, ours, d.Type, d.ID))
+		require.OK(w.t, w.Devices.DeleteDevice(w.t.Context(), root, ours, d.Type, d.ID))
 	}
 }
 
@@ -103,15 +99,15 @@ func (w *world) deleteAfter(d records.DeviceName) {
 }
 
 func (w *world) group(id string, members []records.DeviceName) {
-	w.check(iamtest.Second(w.Devices.CreateGroup(w.t.Context(), root, records.Group{Org: ours, ID: id})))
+	require.OK(w.t, iamtest.Second(w.Devices.CreateGroup(w.t.Context(), root, records.Group{Org: ours, ID: id})))
 	for some := range slices.Chunk(members, 1000) {
-		w.check(w.Devices.ChangeGroupDevices(w.t.Context(), root, ours, id, some, nil))
+		require.OK(w.t, w.Devices.ChangeGroupDevices(w.t.Context(), root, ours, id, some, nil))
 	}
 }
 
 func (w *world) limitTo(groups ...string) {
 	w.key.Limited, w.key.Groups = true, groups
-	w.check(w.Applications.SetApplicationRights(w.t.Context(), root, w.key))
+	require.OK(w.t, w.Applications.SetApplicationRights(w.t.Context(), root, w.key))
 }
 
 func (w *world) start(s selector.Selector) { w.job = w.user.start(w, s) }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/mail"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
 	"github.com/keepmq/keepmq/internal/iam/registry/registrytest"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -33,27 +34,19 @@ func New(t testing.TB, base *registrytest.Fixture, c services.Config, p services
 	}
 	c.Post = mailqueue.New(mailqueue.Config{DB: c.DB, Ring: c.Ring, Mail: new(mail.Sender), Server: c.URL, Log: c.Log})
 	set, err := services.New(t.Context(), c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 
 	p.Blobs, err = blob.Open(filepath.Join(base.Dir, "artifacts"), c.Ring)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	sealer := func(ctx context.Context, org auth.OrgID) (tsdb.Sealer, error) { return c.Ring.Sealer(ctx, org) }
 	p.Readings, err = tsdb.Open(tsdb.Options{Dir: filepath.Join(base.Dir, "history"), Log: c.Log, Sealer: sealer})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	t.Cleanup(func() {
 		set.History.Run(t.Context()) // the context has ended, so this only stops the recorders
 		if err := p.Readings.Close(); err != nil {
 			t.Error(err)
 		}
 	})
-	if err := set.Open(t.Context(), p); err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, set.Open(t.Context(), p))
 	return set
 }

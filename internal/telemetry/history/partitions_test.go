@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/remoteengine/remotetest"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -21,7 +22,7 @@ import (
 func (h *recording) inPartitions() (divide func(count int)) {
 	e := h.usePartitionedEngine()
 	remotetest.Run(h.t, h.Run)
-	return func(count int) { h.check(e.Repartition(h.t.Context(), recordedOrg, count, "site/{key}/#")) }
+	return func(count int) { require.OK(h.t, e.Repartition(h.t.Context(), recordedOrg, count, "site/{key}/#")) }
 }
 
 // usePartitionedEngine replaces the engine, and starts no background work.
@@ -31,9 +32,9 @@ func (h *recording) usePartitionedEngine() *partition.Local {
 		Sealer: func(ctx context.Context, id auth.OrgID) (embedded.Sealer, error) {
 			return h.base.Ring.Sealer(ctx, recordedOrg)
 		}})
-	h.check(err)
-	t.Cleanup(func() { h.check(e.Close()) })
-	h.check(h.Paused(ctx, recordedOrg, func() error {
+	require.OK(h.t, err)
+	t.Cleanup(func() { require.OK(h.t, e.Close()) })
+	require.OK(h.t, h.Paused(ctx, recordedOrg, func() error {
 		h.local, h.Engine, h.Mapper.Engine = e.Engine, e.Engine, e.Engine
 		return nil
 	}))
@@ -48,7 +49,7 @@ func TestRecordingInPartitions(t *testing.T) {
 	const sites, registered = 12, 9
 	meter := records.DeviceType{Org: recordedOrg, ID: "meter", Mapping: &mapping.Mapping{Events: []string{"site/{device}/meter"}, Register: registered}}
 	_, err := h.Devices.CreateDeviceType(ctx, administrator, meter)
-	h.check(err)
+	require.OK(t, err)
 	h.TypeChanged(ctx, devices.TypeChange{Org: recordedOrg})
 
 	var want []string
@@ -64,8 +65,8 @@ func TestRecordingInPartitions(t *testing.T) {
 	}
 	for _, count := range []int{3, 5} {
 		divide(count)
-		h.check(send())
-		h.check(send())
+		require.OK(t, send())
+		require.OK(t, send())
 	}
 	h.finish()
 	meters := 0

@@ -79,13 +79,6 @@ func newRecording(t *testing.T, remote bool) *recording {
 	return h
 }
 
-func (h *recording) check(err error) {
-	h.t.Helper()
-	if err != nil {
-		h.t.Fatal(err)
-	}
-}
-
 // publish does not wait for the acknowledgement.
 func (h *recording) publish(name string, qos byte, payload string) {
 	to, err := topic.ParseName(name)

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -84,7 +85,7 @@ func (h *buffering) step(dueIn time.Duration) error {
 func (h *buffering) want(commits, queued int64) {
 	h.t.Helper()
 	stats, err := h.local.Stats(h.t.Context(), owner(recordedOrg))
-	h.check(err)
+	require.OK(h.t, err)
 	if got := h.store.commits.Load(); got != commits || stats.Queued != queued {
 		h.t.Fatalf("%d commits and %d queued events, want %d and %d", got, stats.Queued, commits, queued)
 	}
@@ -100,19 +101,19 @@ func (h *buffering) wantValues(want ...string) {
 func TestBufferedEventsAreJudgedAndStayQueued(t *testing.T) {
 	t.Parallel()
 	h := newBuffering(t)
-	h.check(h.send(1, "1"))
-	h.check(h.send(1, "2"))
+	require.OK(t, h.send(1, "1"))
+	require.OK(t, h.send(1, "2"))
 	h.want(0, 2)
 	if h.judged != 2 {
 		t.Errorf("the alarms have seen %d readings", h.judged)
 	}
 	polled := time.Now().UnixMilli()
 	h.Poll(recordedOrg)
-	h.check(h.step(time.Hour))
+	require.OK(t, h.step(time.Hour))
 	if p, _ := h.Progress(recordedOrg); p.Through < polled {
 		t.Error("buffered events hold up the alarms that depend on time")
 	}
-	h.check(h.step(0))
+	require.OK(t, h.step(0))
 	h.want(1, 0)
 	h.wantValues("1", "2")
 }
@@ -120,16 +121,16 @@ func TestBufferedEventsAreJudgedAndStayQueued(t *testing.T) {
 func TestBufferIsFlushedWhenItMatters(t *testing.T) {
 	t.Parallel()
 	h := newBuffering(t)
-	h.check(h.send(1, "1"))
+	require.OK(t, h.send(1, "1"))
 	h.wantValues("1")
 
-	h.check(h.send(1, "2"))
-	h.check(h.Store.Delete(t.Context(), recordedOrg, tsdb.Name{Source: "hall"}))
+	require.OK(t, h.send(1, "2"))
+	require.OK(t, h.Store.Delete(t.Context(), recordedOrg, tsdb.Name{Source: "hall"}))
 	h.wantValues()
 
-	h.check(h.send(1, "3"))
-	h.check(h.send(0, "4"))
-	h.check(h.send(1, "5"))
+	require.OK(t, h.send(1, "3"))
+	require.OK(t, h.send(0, "4"))
+	require.OK(t, h.send(1, "5"))
 	h.want(2, 4)
 	h.stop()
 	h.want(3, 0)
@@ -140,11 +141,11 @@ func TestBufferLeavesRoomInASmallQueue(t *testing.T) {
 	t.Parallel()
 	h := newBuffering(t)
 	_, err := h.base.Registry.Limits.SetOrgLimits(t.Context(), administrator, recordedOrg, map[string]any{"org.queue": 200})
-	h.check(err)
-	h.check(h.send(1, "1"))
-	h.check(h.send(1, "2"))
+	require.OK(t, err)
+	require.OK(t, h.send(1, "1"))
+	require.OK(t, h.send(1, "2"))
 	h.want(0, 2)
-	h.check(h.send(1, "3"))
+	require.OK(t, h.send(1, "3"))
 	h.want(1, 0)
 }
 
@@ -172,23 +173,23 @@ func TestBufferedEventsAreRecordedOnceDespiteFailures(t *testing.T) {
 	h.store.failBefore.Store(false)
 	h.store.failAfter.Store(false)
 	h.in.stop()
-	h.check(h.step(0))
+	require.OK(t, h.step(0))
 	h.wantValues(sent...)
 }
 
 func TestBufferedQoS0IsReportedIfItIsLost(t *testing.T) {
 	t.Parallel()
 	h := newBuffering(t)
-	h.check(h.send(0, "1"))
+	require.OK(t, h.send(0, "1"))
 	h.wantValues("1") // a query has flushed it
-	h.check(h.send(0, "2"))
-	h.check(h.send(1, "3"))
-	h.check(h.send(0, "4"))
+	require.OK(t, h.send(0, "2"))
+	require.OK(t, h.send(1, "3"))
+	require.OK(t, h.send(0, "4"))
 	h.store.failBefore.Store(true)
 	if h.step(0) == nil {
 		t.Fatal("the commit has not failed")
 	}
-	h.check(h.send(0, "5"))
+	require.OK(t, h.send(0, "5"))
 	h.stop()
 	h.wantValues("1", "3", "5")
 	if alerts, lost := h.reported(); lost != 2 {
@@ -211,7 +212,7 @@ func TestPresetsAreBufferedIfTheirEventsCanBeReadAgain(t *testing.T) {
 			t.Parallel()
 			r := newRecording(t, false)
 			ctx := store.ForOrg(t.Context(), string(recordedOrg))
-			r.check(r.Paused(ctx, recordedOrg, func() error {
+			require.OK(t, r.Paused(ctx, recordedOrg, func() error {
 				r.usePartitionedEngine()
 				homie := records.DeviceType{Org: recordedOrg, ID: "homie", Mapping: &mapping.Mapping{Preset: "homie", Register: 10}}
 				_, err := r.Devices.CreateDeviceType(ctx, administrator, homie)
@@ -219,15 +220,15 @@ func TestPresetsAreBufferedIfTheirEventsCanBeReadAgain(t *testing.T) {
 			}))
 			h := bufferingOf(r)
 			to, err := topic.ParseName("homie/lamp/light/power/$datatype")
-			h.check(err)
+			require.OK(t, err)
 			from := auth.Principal{Org: recordedOrg, Kind: auth.User, ID: "u"}
-			h.check(h.step(time.Hour)) // the decoders read what is retained so far
+			require.OK(t, h.step(time.Hour)) // the decoders read what is retained so far
 			h.local.Publish(ctx, &engine.Message{Org: recordedOrg, Topic: to, Payload: []byte("float"), Retain: c.retained, From: from}, nil)
-			h.check(h.step(time.Hour))
+			require.OK(t, h.step(time.Hour))
 			for _, value := range []string{"1", "2"} {
 				h.publish("homie/lamp/light/power", c.qos, value)
 				h.acks.Wait()
-				h.check(h.step(time.Hour))
+				require.OK(t, h.step(time.Hour))
 			}
 			if got := h.store.commits.Load(); got != c.commits {
 				t.Errorf("%d commits, want %d", got, c.commits)
@@ -265,7 +266,7 @@ func TestQueriesFlushTheBuffersOfWorkers(t *testing.T) {
 // deleteHall deletes the source hall while one of its events is buffered and another is still queued.
 // It returns the warnings. The intake runs only if running is set.
 func (h *buffering) deleteHall(running bool) []string {
-	h.check(h.send(1, "1"))
+	require.OK(h.t, h.send(1, "1"))
 	h.publish("hall", 1, "2")
 	h.acks.Wait()
 	if running {
@@ -274,7 +275,7 @@ func (h *buffering) deleteHall(running bool) []string {
 		h.acks.Wait()
 	}
 	ctx, warnings := warning.Collect(h.t.Context())
-	h.check(h.Delete(ctx, administrator, recordedOrg, "hall", ""))
+	require.OK(h.t, h.Delete(ctx, administrator, recordedOrg, "hall", ""))
 	return warnings.Texts()
 }
 

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // scriptImport matches static imports, dynamic imports and re-exports of another asset.
@@ -17,9 +19,7 @@ func TestScriptsImportInNoCycle(t *testing.T) {
 	t.Parallel()
 	assets := os.DirFS("assets")
 	scripts, err := fs.Glob(assets, "*.js")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.OK(t, err)
 	checked := map[string]bool{}
 	var visit func(name string, path []string)
 	visit = func(name string, path []string) {

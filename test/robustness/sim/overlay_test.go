@@ -154,13 +154,6 @@ func moduleRoot(t *testing.T) string {
 	return root
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // compilerFlags optimise only the libraries in which a run spends most of its time. With a changed runtime,
 // every package is compiled again, and that takes longer than the ten seeds of make test-all.
 var compilerFlags = []string{

@@ -28,6 +28,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/testtier"
 )
 
@@ -56,7 +57,7 @@ var productEdits = []edit{
 // resultsOf returns a folder that outlasts the test.
 func resultsOf(t *testing.T, name ...string) string {
 	dir := filepath.Join(moduleRoot(t), "bin", "sim", filepath.Join(name...))
-	must(t, os.MkdirAll(dir, 0o750))
+	require.OK(t, os.MkdirAll(dir, 0o750))
 	return dir
 }
 
@@ -66,7 +67,7 @@ func simulator(t *testing.T) string {
 	}
 	// Go caches a test's result until a file changes that the test itself has looked at.
 	for _, source := range []string{".", filepath.Join(moduleRoot(t), "internal")} {
-		must(t, filepath.WalkDir(source, func(_ string, _ fs.DirEntry, err error) error { return err }))
+		require.OK(t, filepath.WalkDir(source, func(_ string, _ fs.DirEntry, err error) error { return err }))
 	}
 	program := filepath.Join(resultsOf(t), "simulator")
 	build(t, program, bugEdits()...)
@@ -115,12 +116,12 @@ func planMatches(t *testing.T, program string, seed uint64, pattern string) bool
 	cmd := exec.CommandContext(t.Context(), program, fmt.Sprint("-seed=", seed), "-plan")
 	cmd.Env = []string{"GOMAXPROCS=1"}
 	plan, err := cmd.Output()
-	must(t, err)
+	require.OK(t, err)
 	if len(plan) == 0 {
 		t.Fatalf("%s is not a simulator", program)
 	}
 	matches, err := regexp.Match(pattern, plan)
-	must(t, err)
+	require.OK(t, err)
 	return matches
 }
 
@@ -153,7 +154,7 @@ func TestSeeds(t *testing.T) {
 			return os.RemoveAll(results)
 		})
 	}
-	must(t, runs.Wait())
+	require.OK(t, runs.Wait())
 	if matched == 0 {
 		t.Error("no seed has run; give more -seeds, or other -plans")
 	}
@@ -177,7 +178,7 @@ func TestRepeats(t *testing.T) {
 				return err
 			})
 		}
-		must(t, runs.Wait())
+		require.OK(t, runs.Wait())
 		if !bytes.Equal(histories[0], histories[1]) {
 			t.Errorf("seed %d has two histories; see %s", seed, resultsOf(t))
 		}

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
 )
 
 // A threshold gives one of the product's constants another value in the simulator.
@@ -32,9 +34,7 @@ var thresholds = []threshold{
 func setThresholds(t *testing.T, sources map[string]string) {
 	t.Helper()
 	for _, x := range thresholds {
-		if err := x.set(sources, moduleRoot(t)); err != nil {
-			t.Fatal(err)
-		}
+		require.OK(t, x.set(sources, moduleRoot(t)))
 	}
 }
 
