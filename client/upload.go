@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	uploadPatience = time.Minute // without progress, before UploadArtifact gives up
-	maxRewinds     = 3           // times that the server may ask for bytes again
+	uploadTimeout = time.Minute // without progress, before UploadArtifact gives up
+	maxRewinds    = 3           // times that the server may ask for bytes again
 )
 
 // UploadArtifact stores content as a version, and returns it. Unlike PushArtifact, it
@@ -51,7 +51,7 @@ func (c *Client) UploadArtifact(ctx context.Context, org string, file UploadFile
 			moved = time.Now()
 		case next.Offset < u.Offset && rewinds < maxRewinds:
 			moved, rewinds = time.Now(), rewinds+1
-		case next.Offset < u.Offset || time.Since(moved) > uploadPatience:
+		case next.Offset < u.Offset || time.Since(moved) > uploadTimeout:
 			return Artifact{}, err
 		}
 		u = next
@@ -71,7 +71,7 @@ func (c *Client) findUpload(ctx context.Context, uploads string, file UploadFile
 		case <-time.After(wait):
 		}
 		err = c.Do(ctx, http.MethodPost, uploads, file, &u)
-		if err == nil || !passing(err) || time.Since(began) > uploadPatience {
+		if err == nil || !passing(err) || time.Since(began) > uploadTimeout {
 			return u, err
 		}
 	}
@@ -104,7 +104,7 @@ func (c *Client) sendRest(ctx context.Context, uploads string, u ArtifactUpload,
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	body := &uploadBody{content: content, offset: u.Offset, size: u.Size, progress: progress, watchdog: time.AfterFunc(uploadPatience/2, cancel)}
+	body := &uploadBody{content: content, offset: u.Offset, size: u.Size, progress: progress, watchdog: time.AfterFunc(uploadTimeout/2, cancel)}
 	defer body.watchdog.Stop()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPatch, c.Server+"/api/v1"+uploads+"/"+url.PathEscape(u.ID), body)
 	if err != nil {
@@ -146,7 +146,7 @@ func (b *uploadBody) Read(p []byte) (int, error) {
 	if b.offset == b.size {
 		b.watchdog.Stop() // checking a large file takes the server a while
 	} else {
-		b.watchdog.Reset(uploadPatience / 2)
+		b.watchdog.Reset(uploadTimeout / 2)
 	}
 	switch {
 	case n == len(p):

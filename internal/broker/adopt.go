@@ -29,7 +29,7 @@ func (b *Broker) Adopt(ctx context.Context, e LocalEngine) error {
 	}
 	b.followRights(e)
 	for _, id := range e.Stored() {
-		b.insist(id, "set the limits of organisation "+string(id), func(ctx context.Context) error { return b.adoptOrg(ctx, id) })
+		b.retryInBackground(id, "set the limits of organisation "+string(id), func(ctx context.Context) error { return b.adoptOrg(ctx, id) })
 	}
 	return b.adoptWills(ctx, e)
 }
@@ -38,7 +38,7 @@ func (b *Broker) Adopt(ctx context.Context, e LocalEngine) error {
 func (b *Broker) adoptWills(ctx context.Context, e engine.Router) error {
 	left, err := b.recoverWills(ctx, e, nil)
 	if err != nil || len(left) > 0 {
-		b.insist(e, "recover wills", func(ctx context.Context) error {
+		b.retryInBackground(e, "recover wills", func(ctx context.Context) error {
 			still, err := b.recoverWills(ctx, e, left)
 			left = still
 			if engine.InDoubt(err) {
@@ -85,7 +85,7 @@ func (b *Broker) adoptOrg(ctx context.Context, id engine.PartitionID) error {
 	if err != nil {
 		return err
 	}
-	b.insist(sweep(org), "drop the sessions of deleted clients of organisation "+string(org), func(ctx context.Context) error {
+	b.retryInBackground(sweep(org), "drop the sessions of deleted clients of organisation "+string(org), func(ctx context.Context) error {
 		for who := range owners {
 			if err := b.dropIfGone(ctx, who); err != nil || !b.owns(org) {
 				return err

@@ -64,7 +64,7 @@ func (b *Broker) changed(ch auth.Change) {
 	}
 	b.rightsChanged(ch.Principal)
 	if isIssuer(ch.Principal) {
-		b.insist(ch.Principal, "drop the sessions of "+ch.String(), func(ctx context.Context) error { return b.dropExternals(ctx, ch.Principal) })
+		b.retryInBackground(ch.Principal, "drop the sessions of "+ch.String(), func(ctx context.Context) error { return b.dropExternals(ctx, ch.Principal) })
 		return
 	}
 	p, conns := ch.Principal, b.covered(ch.Principal)
@@ -74,7 +74,7 @@ func (b *Broker) changed(ch auth.Change) {
 		}
 		// The principal may be gone together with the sessions that nobody holds now.
 		// A commit can take seconds. The next change, which may revoke or give a right, must not wait for it.
-		b.insist(p, "drop the sessions of "+p.String(), func(ctx context.Context) error { return b.dropIfGone(ctx, p) })
+		b.retryInBackground(p, "drop the sessions of "+p.String(), func(ctx context.Context) error { return b.dropIfGone(ctx, p) })
 	}
 	if len(conns) <= renewBatch {
 		apply()

@@ -23,9 +23,9 @@ func backOff(failures int) time.Duration {
 // A chore is background work that is repeated until it succeeds.
 type chore struct{ cancel context.CancelFunc }
 
-// insist runs do in the background until it succeeds, the broker shuts down, or another
+// retryInBackground runs do in the background until it succeeds, the broker shuts down, or another
 // chore with the same key replaces it.
-func (b *Broker) insist(key any, what string, do func(context.Context) error) {
+func (b *Broker) retryInBackground(key any, what string, do func(context.Context) error) {
 	ctx, cancel := context.WithCancel(b.watch)
 	own := &chore{cancel}
 	if old, ok := b.chores.Swap(key, own); ok {

@@ -99,7 +99,7 @@ func (b *Broker) renewSome(ctx context.Context, conns []*conn) (left []*conn, an
 		answers = slices.Repeat([]Renewal{{Err: err}}, len(conns))
 	}
 	for i, answer := range answers {
-		if !conns[i].obey(answer, old[i], seen) {
+		if !conns[i].applyRenewal(answer, old[i], seen) {
 			conns[i].renew(ctx)
 		}
 	}
@@ -116,7 +116,7 @@ func (c *conn) renew(ctx context.Context) (answered bool) {
 		grant, err := c.b.cfg.Verifier.Renew(within, old.Ref())
 		answered = err == nil || within.Err() == nil
 		cancel()
-		if c.obey(Renewal{grant, err}, old, seen) {
+		if c.applyRenewal(Renewal{grant, err}, old, seen) {
 			return answered
 		}
 	}
@@ -124,9 +124,9 @@ func (c *conn) renew(ctx context.Context) (answered bool) {
 	return answered
 }
 
-// obey applies the result of renewing the grant old. seen is the count of changes when the renewal
+// applyRenewal applies the result of renewing the grant old. seen is the count of changes when the renewal
 // was requested. obey reports false if the result is out of date.
-func (c *conn) obey(r Renewal, old *auth.Grant, seen uint64) bool {
+func (c *conn) applyRenewal(r Renewal, old *auth.Grant, seen uint64) bool {
 	switch {
 	case r.Err != nil && c.grant.Load() != old:
 		return false

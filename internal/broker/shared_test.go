@@ -38,7 +38,7 @@ func sharingThrough(t *testing.T, layer func(engine.Store) *partition.Engine, ru
 		nodes := []*world{newBubble(t), newBubble(t)}
 		for i, w := range nodes {
 			sessions := sessionlink.NewClient(sessionlink.ClientConfig{
-				Engine: store, Groups: 1, GroupOf: func(engine.PartitionID) int { return 0 }, Patience: MaxPause, Log: log,
+				Engine: store, Groups: 1, GroupOf: func(engine.PartitionID) int { return 0 }, LeaderTimeout: MaxPause, Log: log,
 				Loaded: func(int) uint64 { return 0 },
 				Dial: func(ctx context.Context, _ int) (net.Conn, error) {
 					<-hosted

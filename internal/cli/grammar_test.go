@@ -170,7 +170,7 @@ func TestHelp(t *testing.T) {
 		t.Errorf("the help does not fit 80 by 24:\n%s", help)
 	}
 	_, all := runOffline(t, "help", "commands")
-	for _, command := range append([][2]string{{"restore"}}, everyday...) {
+	for _, command := range append([][2]string{{"restore"}}, everydayCommands...) {
 		if !strings.Contains(all, "\n  "+command[0]+" ") {
 			t.Errorf("%s is not among all commands", command[0])
 		}

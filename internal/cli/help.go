@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// everyday are the commands that keepmq --help lists. With the lines around them they fit a terminal of 80 by 24.
-var everyday = [][2]string{
+// everydayCommands are the commands that keepmq --help lists. With the lines around them they fit a terminal of 80 by 24.
+var everydayCommands = [][2]string{
 	{"serve", "Run the server"},
 	{"login", "Sign in to a server"},
 	{"device", "Create, find and change devices"},
@@ -48,7 +48,7 @@ func shortenHelp(root *cobra.Command) {
 func printEverydayHelp(root *cobra.Command) {
 	w := root.OutOrStdout()
 	fmt.Fprintf(w, "%s\nUsage: keepmq NOUN VERB, where most nouns have list, show, create, set, delete\n\n", root.Short)
-	for _, command := range everyday {
+	for _, command := range everydayCommands {
 		fmt.Fprintf(w, "  %-9s %s\n", command[0], command[1])
 	}
 	fmt.Fprint(w, "\nAll commands, and their common flags:  keepmq help commands\nThe verbs and flags of one:            keepmq device --help\n")

@@ -12,8 +12,8 @@ import (
 	"github.com/keepmq/keepmq/internal/pki/ca"
 )
 
-// importedMost is how many users an imported authority may register.
-const importedMost = 100_000
+// maxImportedUsers is how many users an imported authority may register.
+const maxImportedUsers = 100_000
 
 // anyClient makes %c stand for any client id, as it does in Mosquitto.
 func (m *mover) anyClient(ctx context.Context) error {
@@ -47,7 +47,7 @@ func (m *mover) authority(ctx context.Context, a mosquitto.Authority) error {
 		if a.RegisterUsers && m.refused {
 			m.left = append(m.left, "certificates whose names no file lists: a user that was left out would come back without its rules")
 		} else if a.RegisterUsers {
-			in.RegisterUsers, in.Most = true, importedMost
+			in.RegisterUsers, in.Most = true, maxImportedUsers
 		}
 		x, err = m.r.api().CreateAuthority(ctx, m.id, in)
 		if err != nil {

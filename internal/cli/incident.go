@@ -47,7 +47,7 @@ func incidentCommand(e *env) *cobra.Command {
 
 // chosen returns the server, and sets e.id to the incident that is meant.
 func (e *incidents) chosen(ctx context.Context) (*remote, error) {
-	r, err := e.investigating(ctx, e.allOrgs)
+	r, err := e.connectForInvestigation(ctx, e.allOrgs)
 	if err != nil || e.id != "" {
 		return r, err
 	}
@@ -114,7 +114,7 @@ func (e *incidents) open() *cobra.Command {
 		if credential == "" && kind == "" {
 			return usage(c, "give --credential: the device, API key, user or person that was compromised. Or give --kind outage, or --kind exploit")
 		}
-		r, err := e.investigating(ctx, e.allOrgs)
+		r, err := e.connectForInvestigation(ctx, e.allOrgs)
 		if err != nil {
 			return err
 		}
@@ -134,7 +134,7 @@ func (e *incidents) open() *cobra.Command {
 func (e *incidents) list() *cobra.Command {
 	c := newCommand("list", "List incidents", args(0, 0))
 	return withRun(c, func(ctx context.Context, _ []string) error {
-		r, err := e.investigating(ctx, e.allOrgs)
+		r, err := e.connectForInvestigation(ctx, e.allOrgs)
 		if err != nil {
 			return err
 		}

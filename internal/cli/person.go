@@ -33,18 +33,18 @@ func personList(e *env) *cobra.Command {
 func meExport(e *env) *cobra.Command {
 	c := newCommand("export", "Download what the server holds about you", args(0, 0))
 	c.Example = "  keepmq me export --out me.zip"
-	return exporting(e, c)
+	return withPersonExport(e, c)
 }
 
 func personExport(e *env) *cobra.Command {
 	c := newCommand("export EMAIL", "Download what the server holds about a person", args(1, 1))
 	c.Long = "Download what the server holds about a person. Their id works in place of EMAIL."
 	c.Example = "  keepmq person export ann@example.com --out ann.zip"
-	return exporting(e, c)
+	return withPersonExport(e, c)
 }
 
-// exporting makes c download the data of the person that its argument names, or the caller's data if there is no argument.
-func exporting(e *env, c *cobra.Command) *cobra.Command {
+// withPersonExport makes c download the data of the person that its argument names, or the caller's data if there is no argument.
+func withPersonExport(e *env, c *cobra.Command) *cobra.Command {
 	var file string
 	c.Flags().StringVarP(&file, "out", "o", "", "the ZIP file to write")
 	return withRun(c, func(ctx context.Context, a []string) error {

@@ -16,8 +16,8 @@ import (
 const credentialForms = "CREDENTIAL is a device id, an API key, an MQTT user name, a member's e-mail address or a\n" +
 	"certificate's serial number. If that is ambiguous, write device:TYPE:ID or user:NAME."
 
-// investigating connects for questions about one organisation, or about all of them: then r.org is empty.
-func (e *env) investigating(ctx context.Context, allOrgs bool) (*remote, error) {
+// connectForInvestigation connects for questions about one organisation, or about all of them: then r.org is empty.
+func (e *env) connectForInvestigation(ctx context.Context, allOrgs bool) (*remote, error) {
 	r, err := e.remote()
 	if err != nil {
 		return nil, err
@@ -60,7 +60,7 @@ func explainReach(e *env) *cobra.Command {
 	f.BoolVar(&allOrgs, "all-orgs", false, "follow a person through all organisations; for administrators")
 	f.BoolVar(&full, "full", false, "do not cut long lists")
 	return withRun(c, func(ctx context.Context, a []string) error {
-		r, err := e.investigating(ctx, allOrgs)
+		r, err := e.connectForInvestigation(ctx, allOrgs)
 		if err != nil {
 			return err
 		}

@@ -13,7 +13,7 @@ import (
 func root(e *env) *cobra.Command {
 	cmd := group("keepmq", "KeepMQ is a self-hosted MQTT cloud for fleets of devices.")
 	cmd.Example = "  keepmq serve\n  keepmq type create sensor\n  keepmq device create sensor:hall-1"
-	subject(cmd, "Getting started", serveCommand(e), welcomeCommand(e), loginCommand(e), consoleCommand(e), simulateCommand(e), edgeCommand(e))
+	subject(cmd, "Getting started", serveCommand(e), firstCredentialsCommand(e), loginCommand(e), consoleCommand(e), simulateCommand(e), edgeCommand(e))
 	subject(cmd, "Devices", deviceCommand(e), typeCommand(e), groupCommand(e), commandCommand(e), stateCommand(e),
 		automationCommand(e), jobCommand(e), firmwareCommand(e), requestCommand(e), bundleCommand(e))
 	subject(cmd, "Updates", artifactCommand(e), rolloutCommand(e))

@@ -16,8 +16,8 @@ import (
 // serviceData is the data folder of the packages and the image.
 const serviceData = "/var/lib/keepmq/data"
 
-// A keptWelcome is the saved start-up output with the first credentials, as text and as JSON.
-type keptWelcome struct {
+// A savedStartOutput is the saved start-up output with the first credentials, as text and as JSON.
+type savedStartOutput struct {
 	Text string
 	JSON welcome
 
@@ -28,7 +28,7 @@ type keptWelcome struct {
 
 // renewCodes gets the current sign-in codes from a cluster in which nobody has signed in yet. The saved codes
 // are invalid once another node has made new ones.
-func (k *keptWelcome) renewCodes(ctx context.Context, dir string) error {
+func (k *savedStartOutput) renewCodes(ctx context.Context, dir string) error {
 	if k.JSON.Node == 0 {
 		return nil
 	}
@@ -51,9 +51,9 @@ func (k *keptWelcome) renewCodes(ctx context.Context, dir string) error {
 func announceService(n node.Ready, log *slog.Logger) {
 	w := newWelcome(n)
 	w.service = true
-	b, err := json.Marshal(keptWelcome{Text: w.text(), JSON: w, Listening: w.listening, DeviceHost: w.deviceHost, Edge: w.edge, Public: w.public})
+	b, err := json.Marshal(savedStartOutput{Text: w.text(), JSON: w, Listening: w.listening, DeviceHost: w.deviceHost, Edge: w.edge, Public: w.public})
 	if err == nil {
-		err = n.KeepWelcome(b)
+		err = n.SaveStartOutput(b)
 	}
 	if err != nil { // the server must start on a full disk too
 		log.Error("cannot save the output for keepmq welcome", "err", err)
@@ -76,7 +76,7 @@ func notifyReady(status string, log *slog.Logger) {
 	}
 }
 
-func welcomeCommand(e *env) *cobra.Command {
+func firstCredentialsCommand(e *env) *cobra.Command {
 	var folder folderFlags
 	c := &cobra.Command{
 		Use: "welcome", Short: "Show the sign-in link of a server that runs as a service", Args: args(0, 0),
@@ -85,8 +85,8 @@ func welcomeCommand(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			var kept keptWelcome
-			b, err := node.ReadWelcome(cmd.Context(), loaded)
+			var kept savedStartOutput
+			b, err := node.ReadStartOutput(cmd.Context(), loaded)
 			if err == nil {
 				err = json.Unmarshal(b, &kept)
 			}

@@ -49,7 +49,7 @@ func (l *Leader) recordAddresses(ctx context.Context) {
 	warned := map[uint64]time.Time{}
 	for l.c.awaitUpkeep(ctx, reportEvery) {
 		r := l.c.roster.get()
-		for i, s := range l.c.sightings(r) {
+		for i, s := range l.c.nodeObservations(r) {
 			m := r.Members[i]
 			if s.err != nil || s.Address == "" || s.Address == m.Address || m.Leaving {
 				continue

@@ -160,7 +160,7 @@ func (l *Leader) edit(change func(*roster) error) error {
 	return replica.WriteControl(l.Leader).SetRoster(r.encode())
 }
 
-// remove drops a broker, or marks a storing node as leaving. Its replicas then move, and tendRoster finishes.
+// remove drops a broker, or marks a storing node as leaving. Its replicas then move, and maintainRoster finishes.
 func (a admin) remove(ctx context.Context, name string) (id uint64, err error) {
 	err = a.edit(func(r *roster) error {
 		m := r.named(name)
@@ -238,8 +238,8 @@ func (c *Cluster) askToMove(ctx context.Context, n int, to uint64) {
 	_, _ = moveGroup.Call(ctx, link, [2]uint64{uint64(n), to})
 }
 
-// tendRoster removes the nodes that have left every group, and keeps the nodes' names, zones and addresses up to date.
-func (l *Leader) tendRoster(ctx context.Context) {
+// maintainRoster removes the nodes that have left every group, and keeps the nodes' names, zones and addresses up to date.
+func (l *Leader) maintainRoster(ctx context.Context) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	tasks.Go(func() { l.recordAddresses(ctx) })
@@ -248,9 +248,9 @@ func (l *Leader) tendRoster(ctx context.Context) {
 	tasks.Go(func() { l.verifyDaily(ctx) })
 	for sleep.For(ctx, sleep.Aligned(reportEvery)) {
 		l.forgetSilentBrokers(ctx)
-		l.tellOfRollback(ctx)
+		l.recordRollback(ctx)
 		r := l.c.roster.get()
-		seen := l.c.sightings(r)
+		seen := l.c.nodeObservations(r)
 		for i, m := range r.Members {
 			is := func(x member) bool { return x.ID == m.ID }
 			// If an edit fails, the next leader makes it.
@@ -268,17 +268,17 @@ func (l *Leader) tendRoster(ctx context.Context) {
 }
 
 // describesWrongly reports whether a node's description of itself differs from the roster.
-func (r *roster) describesWrongly(m member, s *sighting) bool {
+func (r *roster) describesWrongly(m member, s *nodeObservation) bool {
 	return !slices.Equal(s.Names, m.Names) || s.Zone != m.Zone || r.hasRegions() && s.ClientAddress != m.ClientAddress
 }
 
 // hasLeft reports whether a node has left every group, according to the roster's placement or, without one, to each group's leader.
-func hasLeft(id uint64, r *roster, seen []*sighting) bool {
+func hasLeft(id uint64, r *roster, seen []*nodeObservation) bool {
 	if r.placed() {
 		return len(r.groupsOn(id)) == 0
 	}
 	for n := range r.allGroups() {
-		if !slices.ContainsFunc(seen, func(s *sighting) bool {
+		if !slices.ContainsFunc(seen, func(s *nodeObservation) bool {
 			g := s.group(n)
 			return g.Serving && !slices.Contains(slices.Concat(g.Voters, g.Learners), id)
 		}) {

@@ -70,7 +70,7 @@ func (c *Cluster) serveBroker(membership context.Context, from uint64, nc net.Co
 	swapReports.Handle(&m, func(ctx context.Context, theirs report) (report, error) {
 		turn.Lock()
 		defer turn.Unlock()
-		p.seen.Store(&sighting{report: theirs, contact: contact, clock: readingOf(theirs)})
+		p.seen.Store(&nodeObservation{report: theirs, contact: contact, clock: readingOf(theirs)})
 		select {
 		case <-offers:
 		case <-roster:
@@ -84,7 +84,7 @@ func (c *Cluster) serveBroker(membership context.Context, from uint64, nc net.Co
 	leaveRoster.Handle(&m, func(ctx context.Context, _ none) (none, error) { return toControl(c, forgetBroker)(ctx, from) })
 	rpc.Open(nc, &m).Wait()
 	if last := p.seen.Load(); last.contact == contact { // otherwise it has a newer link
-		p.seen.CompareAndSwap(last, &sighting{contact: noContact, err: errSilent, lost: time.Now()})
+		p.seen.CompareAndSwap(last, &nodeObservation{contact: noContact, err: errSilent, lost: time.Now()})
 	}
 }
 

@@ -169,7 +169,7 @@ func (a admin) forgetBroker(ctx context.Context, id uint64) (none, error) {
 
 func (l *Leader) forgetSilentBrokers(ctx context.Context) {
 	for _, m := range l.c.roster.get().Brokers {
-		if s := l.c.sighting(m.ID); m.Transient && s.err != nil && time.Since(s.lost) > forgetAfter {
+		if s := l.c.nodeObservation(m.ID); m.Transient && s.err != nil && time.Since(s.lost) > forgetAfter {
 			_, _ = admin{l, l.c.id}.forgetBroker(ctx, m.ID) // the next round tries again
 		}
 	}

@@ -136,7 +136,7 @@ func (c *Client) Remove(ctx context.Context, node string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 15*leaderWait)
 	defer cancel()
-	for sleep.For(ctx, tendEvery) {
+	for sleep.For(ctx, maintainEvery) {
 		s, err := c.Status(ctx)
 		exited := id == c.node.ID && errors.Is(err, rpc.ErrBroken)
 		if exited || err == nil && !slices.ContainsFunc(s.All(), func(n health.Node) bool { return n.ID == id }) {

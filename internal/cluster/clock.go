@@ -29,13 +29,13 @@ func (c *Cluster) setClockBy(v view) bool {
 	if c.minority() != nil {
 		return false
 	}
-	c.clock.Store(new(majorityClock(v.primarySightings())))
+	c.clock.Store(new(majorityClock(v.primaryObservations())))
 	return true
 }
 
 // majorityClock returns the median clock. If there are two medians, it picks the one closer to the
 // time agreed so far, and otherwise the earlier one, because a clock that is ahead does more harm.
-func majorityClock(seen []*sighting) reading {
+func majorityClock(seen []*nodeObservation) reading {
 	var all []reading
 	var agreed time.Time // according to the first member that knows it, so that all nodes decide alike
 	for _, s := range seen {

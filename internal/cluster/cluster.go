@@ -203,7 +203,7 @@ func (c *Cluster) Run(ctx context.Context, ln net.Listener) error {
 
 // runStore runs this node's replicas until ctx ends.
 func (c *Cluster) runStore(ctx context.Context) {
-	c.tasks.Go(func() { c.tend(ctx) })
+	c.tasks.Go(func() { c.maintainGroups(ctx) })
 	c.tasks.Go(func() { c.watchSeeds(ctx) })
 	c.tasks.Go(func() { c.relieveOutdated(ctx) })
 	// Control stops first: it uses the other groups until it has closed.

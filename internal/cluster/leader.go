@@ -48,7 +48,7 @@ func (c *Cluster) lead(ctx context.Context, n int, l *group.Leader) error {
 			return nil
 		}
 	}
-	if to := c.relief(c.Status(), n); to != 0 { // before a wrong clock can expire anything
+	if to := c.replacementLeader(c.Status(), n); to != 0 { // before a wrong clock can expire anything
 		c.replicas[n].Load().HandOver(to)
 		return nil
 	}
@@ -65,7 +65,7 @@ func (c *Cluster) lead(ctx context.Context, n int, l *group.Leader) error {
 // Loaded returns the Leader.Loaded of a group whose leader does not serve yet, and otherwise 0.
 func (c *Cluster) Loaded(group int) uint64 {
 	leader, _ := c.findLeader(group)
-	if s := c.sighting(leader); s.err == nil {
+	if s := c.nodeObservation(leader); s.err == nil {
 		return s.group(group).Loaded
 	}
 	return 0
@@ -79,7 +79,7 @@ func (l *Leader) Offer(services map[string]Handler) (withdraw func()) {
 	l.services, l.offered = services, offered
 	if l.Group == Control {
 		services[serviceAdmin] = l.serveAdmin
-		l.handlers.Go(func() { l.tendRoster(offered) })
+		l.handlers.Go(func() { l.maintainRoster(offered) })
 	}
 	c.mu.Lock()
 	c.leading[l.Group] = l

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	tendEvery = 100 * time.Millisecond
+	maintainEvery = 100 * time.Millisecond
 	// controlFirst is how long the other groups stay on this node while control stops, because control saves messages in them.
 	controlFirst = 3 * time.Second
 	// answerFirst is how long control stays on this node so that a command gets its answer. That command may be the reason for the move.
@@ -21,14 +21,14 @@ const (
 	settle = 10 * time.Second
 )
 
-// tend keeps the groups that this node leads in line with the roster, and hands over
+// maintainGroups keeps the groups that this node leads in line with the roster, and hands over
 // those that belong elsewhere. A move pauses a group's clients, so a fit node keeps
 // a group that has clients until the operator asks for Balance.
-func (c *Cluster) tend(ctx context.Context) {
+func (c *Cluster) maintainGroups(ctx context.Context) {
 	idle := make([]time.Duration, len(c.replicas))
 	var yielding time.Duration // for how long control has been due to leave this node
-	period := tendEvery
-	for linked := time.Now(); sleep.For(ctx, sleep.Aligned(period)); period = c.tendPeriod() {
+	period := maintainEvery
+	for linked := time.Now(); sleep.For(ctx, sleep.Aligned(period)); period = c.maintainPeriod() {
 		c.followRoster()
 		v := c.view(c.roster.get())
 		if !c.missesControl(v) {
@@ -44,7 +44,7 @@ func (c *Cluster) tend(ctx context.Context) {
 		healthy := len(now.Problems) == 0 || settled(now)
 		c.noteStability(v, healthy)
 		yielding += period
-		if !c.controls.Load() || c.relief(now, Control) == 0 {
+		if !c.controls.Load() || c.replacementLeader(now, Control) == 0 {
 			yielding = 0
 		}
 		for n := range now.Groups {
@@ -66,7 +66,7 @@ func (c *Cluster) tend(ctx context.Context) {
 			if n == Control || !healthy || now.Groups[n].Clients > 0 || now.Groups[n].Leader != c.id {
 				idle[n] = 0
 			}
-			if to := c.relief(now, n); to != 0 {
+			if to := c.replacementLeader(now, n); to != 0 {
 				c.handOver(n, to)
 			} else if idle[n] > settle {
 				c.handOver(n, home(now, n))
@@ -91,7 +91,7 @@ func (c *Cluster) reconcile(v view, n int, local *localReplica) {
 // while this one does not. Raft would let this node keep its groups, but without
 // control it must refuse all their clients.
 func (c *Cluster) missesControl(v view) bool {
-	return slices.ContainsFunc(v.primarySightings(), func(s *sighting) bool {
+	return slices.ContainsFunc(v.primaryObservations(), func(s *nodeObservation) bool {
 		if s.err != nil {
 			return false
 		}
@@ -156,8 +156,8 @@ func canLead(r *health.Replica) bool {
 	return r != nil && r.Voter && r.Error == "" && !r.Leaving && !r.Damaged
 }
 
-// relief returns the node that should take a group from this one, or 0 if this one may lead.
-func (c *Cluster) relief(s health.Cluster, group int) uint64 {
+// replacementLeader returns the node that should take a group from this one, or 0 if this one may lead.
+func (c *Cluster) replacementLeader(s health.Cluster, group int) uint64 {
 	if c.roster.get().isStandby(c.id) {
 		return c.successor(s, group)
 	}
@@ -200,7 +200,7 @@ func (c *Cluster) Retire(ctx context.Context) bool {
 // relieveOutdated takes over the message groups that a node of versionRelay leads. Such a node cannot hold
 // the sessions of this node's clients, whereas this node can serve the clients that such a node relays.
 func (c *Cluster) relieveOutdated(ctx context.Context) {
-	for !c.roster.get().placed() && sleep.For(ctx, tendEvery) {
+	for !c.roster.get().placed() && sleep.For(ctx, maintainEvery) {
 		var moves sync.WaitGroup
 		for n := Control + 1; n <= c.Groups(); n++ {
 			if c.isOutdated(c.localStatus(n).Leader) && selfIsFit(c.Status()) {

@@ -27,13 +27,13 @@ type peer struct {
 	outbox     []chan *pb.Message // by group
 	routes     []heartbeatRoute   // by group
 	heartbeats chan heartbeat
-	seen       atomic.Pointer[sighting]
+	seen       atomic.Pointer[nodeObservation]
 	address    atomic.Pointer[string] // see chooseAddress
 	suggested  atomic.Pointer[string]
 }
 
-// A sighting is the latest known state of a node: its report, or the reason why there is none.
-type sighting struct {
+// A nodeObservation is the latest known state of a node: its report, or the reason why there is none.
+type nodeObservation struct {
 	report
 	contact   context.Context // ends when the node stops answering
 	clock     reading
@@ -95,7 +95,7 @@ func (c *Cluster) followRoster() {
 		}
 		p := &peer{id: m.ID}
 		p.membership, p.remove = context.WithCancel(c.life)
-		p.seen.Store(&sighting{contact: noContact, err: errSilent, lost: time.Now()})
+		p.seen.Store(&nodeObservation{contact: noContact, err: errSilent, lost: time.Now()})
 		p.address.Store(&m.Address)
 		if stores && !c.isBroker {
 			p.routes, p.heartbeats = make([]heartbeatRoute, len(c.replicas)), make(chan heartbeat, outboxSize)
@@ -124,7 +124,7 @@ func (c *Cluster) watch(p *peer) {
 			err = errSilent
 		}
 		before := p.seen.Load()
-		p.seen.Store(&sighting{contact: noContact, err: err, lost: cmp.Or(before.lost, time.Now())})
+		p.seen.Store(&nodeObservation{contact: noContact, err: err, lost: cmp.Or(before.lost, time.Now())})
 		c.noteLeaders()
 		if errors.Is(err, errSelfRolledBack) || errors.Is(err, errPeerRolledBack) {
 			if !errors.Is(before.err, err) {
@@ -171,7 +171,7 @@ func (c *Cluster) poll(p *peer, link *rpc.Conn) error {
 			return err
 		}
 		startPumps()
-		if before := p.seen.Swap(&sighting{report: r, contact: contact, clock: clock, asked: asked, timelines: theirs}); before.err != nil {
+		if before := p.seen.Swap(&nodeObservation{report: r, contact: contact, clock: clock, asked: asked, timelines: theirs}); before.err != nil {
 			c.cfg.Log.Info("in contact with a node", "node", p.id)
 		}
 		c.noteLeaders()

@@ -21,7 +21,7 @@ const manyClients = 1000
 func (l *Leader) placeReplicas(ctx context.Context) {
 	warnings := rate.Sometimes{Interval: repeatWarning}
 	// A plan for many nodes takes longer to compute.
-	for l.c.awaitUpkeep(ctx, tendEvery*time.Duration(1+len(l.c.roster.get().Members)/10)) {
+	for l.c.awaitUpkeep(ctx, maintainEvery*time.Duration(1+len(l.c.roster.get().Members)/10)) {
 		if err := l.placeOnce(ctx); err != nil && ctx.Err() == nil {
 			warnings.Do(func() { l.c.cfg.Log.Warn("cannot move replicas; retrying", "err", err) })
 		}

@@ -147,7 +147,7 @@ func (a admin) inviteStandby(ctx context.Context, x invite) (none, error) {
 			return errNotUpgraded
 		}
 		for _, m := range r.everybody() {
-			if !r.hasRegions() && a.c.sighting(m.ID).negotiated() < versionRegions {
+			if !r.hasRegions() && a.c.nodeObservation(m.ID).negotiated() < versionRegions {
 				return errs.E(errs.Conflict, "%v is unreachable or runs an earlier release; start, upgrade or remove it first", m)
 			}
 		}

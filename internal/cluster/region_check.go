@@ -18,8 +18,8 @@ const (
 
 	// checkAfter is how long a node may be frozen or in a minority before it needs another epochCheck.
 	checkAfter = 15 * time.Second
-	// freshNews is the maximum age of a report that counts for an epochCheck.
-	freshNews = 2 * time.Second
+	// maxReportAge is the maximum age of a report that counts for an epochCheck.
+	maxReportAge = 2 * time.Second
 	// warnAfter is how long a node waits for that check before it logs why it does not serve.
 	warnAfter = 3 * time.Second
 )
@@ -78,7 +78,7 @@ func (c *Cluster) warnOfWait() {
 		return
 	}
 	warned := c.check.waited >= warnAfter
-	c.check.waited += tendEvery
+	c.check.waited += maintainEvery
 	if !warned && c.check.waited >= warnAfter {
 		c.cfg.Log.Warn("this region serves nobody until it knows that its standby has not taken over; see keepmq cluster status")
 	}
@@ -103,7 +103,7 @@ func (c *Cluster) rememberRemoval() error {
 func (v view) confirmsEpoch(self uint64) bool {
 	others, heard := v.establishedIn(v.otherRegion(v.byID(self).region())), 0
 	for id, s := range v.seen {
-		if id == self || s.err != nil || time.Since(s.asked) > freshNews || s.ComingEpoch != 0 {
+		if id == self || s.err != nil || time.Since(s.asked) > maxReportAge || s.ComingEpoch != 0 {
 			continue
 		}
 		if s.Checked && !v.isStandby(id) {
@@ -150,7 +150,7 @@ func (c *Cluster) skipEpochCheck(ctx context.Context, _ none) (none, error) {
 	c.cfg.Log.Warn("serving without an answer from the standby, as the operator has asked")
 	audited := make(chan struct{})
 	c.tasks.Go(func() { // also if the command is interrupted
-		for c.minority() == nil && sleep.For(c.life, tendEvery) {
+		for c.minority() == nil && sleep.For(c.life, maintainEvery) {
 			c.check.passed.Store(true)
 			if _, err := toControl(c, auditSkippedCheck)(c.life, none{}); err == nil {
 				close(audited)

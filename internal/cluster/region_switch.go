@@ -38,7 +38,7 @@ func (c *Client) Switch(ctx context.Context, region string) error {
 func (c *Client) AwaitPrimary(ctx context.Context, region string) error {
 	ctx, cancel := context.WithTimeout(ctx, takeoverWait)
 	defer cancel()
-	for sleep.For(ctx, tendEvery) {
+	for sleep.For(ctx, maintainEvery) {
 		s, err := c.Status(ctx)
 		if err != nil {
 			c.reconnect(ctx)

@@ -131,8 +131,8 @@ func TestPrimaryWaitsForItsStandby(t *testing.T) {
 
 // A report can wait in a socket while its reader is frozen, and the standby is promoted.
 func TestReportFromBeforeAFreezeConfirmsNothing(t *testing.T) {
-	late := &sighting{clock: readingOf(report{}), asked: time.Now().Add(-checkAfter)}
-	v := view{&roster{Members: []member{{ID: 1}, {ID: 2, Region: "west"}}}, map[uint64]*sighting{2: late}}
+	late := &nodeObservation{clock: readingOf(report{}), asked: time.Now().Add(-checkAfter)}
+	v := view{&roster{Members: []member{{ID: 1}, {ID: 2, Region: "west"}}}, map[uint64]*nodeObservation{2: late}}
 	if v.confirmsEpoch(1) {
 		t.Error("the primary may serve")
 	}

@@ -118,24 +118,24 @@ func (c *Cluster) report() report {
 	return r
 }
 
-// sightings returns the latest observation of each member of r, in order.
-func (c *Cluster) sightings(r *roster) (all []*sighting) {
+// nodeObservations returns the latest observation of each member of r, in order.
+func (c *Cluster) nodeObservations(r *roster) (all []*nodeObservation) {
 	for _, m := range r.Members {
-		all = append(all, c.sighting(m.ID))
+		all = append(all, c.nodeObservation(m.ID))
 	}
 	return all
 }
 
-// sighting returns the latest observation of a storing node or broker.
-func (c *Cluster) sighting(id uint64) *sighting {
+// nodeObservation returns the latest observation of a storing node or broker.
+func (c *Cluster) nodeObservation(id uint64) *nodeObservation {
 	if id == c.id {
 		r := c.report()
-		return &sighting{report: r, clock: readingOf(r)}
+		return &nodeObservation{report: r, clock: readingOf(r)}
 	}
 	if p := c.peer(id); p != nil {
 		return p.seen.Load()
 	}
-	return &sighting{err: errSilent, lost: time.Now()}
+	return &nodeObservation{err: errSilent, lost: time.Now()}
 }
 
 // controlVoters returns the voters of the control group, as well as this node knows them.

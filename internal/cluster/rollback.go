@@ -138,8 +138,8 @@ func (c *Cluster) WentBack() bool {
 	return r.Promotion.Pending || r.Recovery != "" || c.untoldRollback.Load()
 }
 
-// tellOfRollback records a rollback or a recovery that is not recorded yet. After a failure, the next call tries again.
-func (l *Leader) tellOfRollback(ctx context.Context) {
+// recordRollback records a rollback or a recovery that is not recorded yet. After a failure, the next call tries again.
+func (l *Leader) recordRollback(ctx context.Context) {
 	r := l.c.roster.get()
 	if !l.c.WentBack() || !l.c.view(r).allLed() {
 		return

@@ -201,9 +201,9 @@ func TestSurvivorWithTheMostCompleteLogIsChosen(t *testing.T) {
 		"of a later term":    {{Commit: 5, LastTerm: 2, Last: 20}, {Commit: 5, LastTerm: 3, Last: 7}},
 		"an earlier release": {{Commit: 5, LastTerm: 2, Last: 5}, {Commit: 6}},
 	} {
-		v := view{&roster{Members: []member{{ID: 1}, {ID: 2}}}, map[uint64]*sighting{}}
+		v := view{&roster{Members: []member{{ID: 1}, {ID: 2}}}, map[uint64]*nodeObservation{}}
 		for i, log := range logs {
-			v.seen[uint64(i+1)] = &sighting{report: report{Groups: []groupReport{{Status: log}}}}
+			v.seen[uint64(i+1)] = &nodeObservation{report: report{Groups: []groupReport{{Status: log}}}}
 		}
 		if node, _ := v.bestReplica(Control, FirstRegion); node != 2 {
 			t.Errorf("%s: node %d is chosen, want 2", name, node)

@@ -41,12 +41,12 @@ func (c *Cluster) isStable() bool {
 	return c.stability.stableRoster.Load() == c.roster.get() && !c.stopping.Load()
 }
 
-// tendPeriod returns the time between two rounds of group maintenance. A stable cluster learns of changes only from its reports.
-func (c *Cluster) tendPeriod() time.Duration {
+// maintainPeriod returns the time between two rounds of group maintenance. A stable cluster learns of changes only from its reports.
+func (c *Cluster) maintainPeriod() time.Duration {
 	if c.isStable() {
 		return reportEvery
 	}
-	return tendEvery
+	return maintainEvery
 }
 
 // awaitUpkeep waits for period, or longer while the cluster is stable. It reports false if ctx has ended.

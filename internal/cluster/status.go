@@ -16,7 +16,7 @@ func (c *Cluster) status(v view) health.Cluster {
 	for n := range v.allGroups() {
 		all.Groups = append(all.Groups, v.groupStatus(n))
 	}
-	clock := majorityClock(v.primarySightings())
+	clock := majorityClock(v.primaryObservations())
 	all.Standby = c.standbyStatus(v)
 	if v.hasRegions() {
 		all.Region = v.primary()
@@ -41,7 +41,7 @@ func (c *Cluster) status(v view) health.Cluster {
 	}
 	for _, m := range v.Brokers {
 		if !c.isBroker || m.ID == c.id {
-			n := c.nodeStatus(m, c.sighting(m.ID), clock, all.Groups)
+			n := c.nodeStatus(m, c.nodeObservation(m.ID), clock, all.Groups)
 			n.Role = health.RoleBroker
 			all.Brokers = append(all.Brokers, n)
 		}
@@ -56,7 +56,7 @@ func (c *Cluster) status(v view) health.Cluster {
 }
 
 // nodeStatus describes a node of either role, and adds its clients to those of the groups.
-func (c *Cluster) nodeStatus(m member, s *sighting, clock reading, groups []health.Group) health.Node {
+func (c *Cluster) nodeStatus(m member, s *nodeObservation, clock reading, groups []health.Group) health.Node {
 	n := health.Node{ID: m.ID, Address: m.Address, Self: m.ID == c.id, State: health.Up, Zone: m.Zone, Leads: []int{}, Groups: []int{}}
 	switch {
 	case s.err != nil:

@@ -122,7 +122,7 @@ func (c *Cluster) receive(group int, from uint64, nc net.Conn) {
 func (c *Cluster) sendSnapshot(ctx context.Context, group int, m *pb.Message, write func(io.Writer) error) error {
 	if local := c.replicas[group].Load(); local != nil && c.roster.get().isStandby(m.GetTo()) {
 		// Copies that fail again and again would slow the primary down.
-		if s := c.sighting(m.GetTo()); s.err == nil && int64(s.Free) < local.load.Load().Bytes {
+		if s := c.nodeObservation(m.GetTo()); s.err == nil && int64(s.Free) < local.load.Load().Bytes {
 			return errors.New("its disk has no room for the copy")
 		}
 	}

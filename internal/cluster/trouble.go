@@ -12,7 +12,7 @@ type PartReport = parts.Report
 
 // TroubleOf returns a node's latest reports about its parts, or nothing if it is unreachable.
 func (c *Cluster) TroubleOf(node uint64) []PartReport {
-	s := c.sighting(node)
+	s := c.nodeObservation(node)
 	if s.err != nil {
 		return nil
 	}
@@ -44,7 +44,7 @@ func (c *Cluster) ReplicaProblem() error {
 }
 
 // Relieved reports whether this node is unfit to lead a group, and another one can take it over.
-func (c *Cluster) Relieved(group int) bool { return c.relief(c.Status(), group) != 0 }
+func (c *Cluster) Relieved(group int) bool { return c.replacementLeader(c.Status(), group) != 0 }
 
 func (c *Cluster) storeFailed(err error) {
 	if c.cfg.StoreFailed == nil {

@@ -95,7 +95,7 @@ func (c *Cluster) RequireHomes() (bool, error) {
 			return errNoChange
 		}
 		for _, m := range r.everybody() {
-			if c.sighting(m.ID).negotiated() < versionHomes {
+			if c.nodeObservation(m.ID).negotiated() < versionHomes {
 				upgraded = false
 				return errNoChange
 			}
@@ -123,7 +123,7 @@ func (c *Cluster) CheckUpgraded(least Release, what string) error {
 		return nil
 	}
 	for _, m := range r.everybody() {
-		s := c.sighting(m.ID)
+		s := c.nodeObservation(m.ID)
 		if s.negotiated() >= clusterVersion(least) {
 			continue
 		}

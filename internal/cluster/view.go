@@ -11,13 +11,13 @@ import (
 // A view is a roster with the latest observation of each storing node.
 type view struct {
 	*roster
-	seen map[uint64]*sighting
+	seen map[uint64]*nodeObservation
 }
 
 func (c *Cluster) view(r *roster) view {
-	v := view{r, make(map[uint64]*sighting, len(r.Members))}
+	v := view{r, make(map[uint64]*nodeObservation, len(r.Members))}
 	for _, m := range r.Members {
-		v.seen[m.ID] = c.sighting(m.ID)
+		v.seen[m.ID] = c.nodeObservation(m.ID)
 	}
 	return v
 }
@@ -64,8 +64,8 @@ func (v view) allLed() bool {
 	return true
 }
 
-// primarySightings returns the latest observations of the primary region's nodes, in order.
-func (v view) primarySightings() (all []*sighting) {
+// primaryObservations returns the latest observations of the primary region's nodes, in order.
+func (v view) primaryObservations() (all []*nodeObservation) {
 	for _, m := range v.membersIn(v.primary()) {
 		all = append(all, v.seen[m.ID])
 	}
@@ -104,7 +104,7 @@ type reportedLeader struct {
 func (c *Cluster) noteLeaders() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	v := view{c.roster.get(), make(map[uint64]*sighting, len(c.peers))}
+	v := view{c.roster.get(), make(map[uint64]*nodeObservation, len(c.peers))}
 	for id, p := range c.peers {
 		v.seen[id] = p.seen.Load()
 	}

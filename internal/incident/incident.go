@@ -209,15 +209,15 @@ func (s *Service) toChange(ctx context.Context, a iam.Actor, org auth.OrgID, id 
 		return Incident{}, err
 	}
 	x, err := s.Get(ctx, a, org, id)
-	if err == nil && x.bars(a) {
+	if err == nil && x.isAboutActor(a) {
 		err = errSelf
 	}
 	return x, err
 }
 
-// bars reports whether x is about the actor, who therefore may not act on it. A server administrator who leads the
+// isAboutActor reports whether x is about the actor, who therefore may not act on it. A server administrator who leads the
 // incident is exempt: often there is no other administrator to contain the damage done with that account.
-func (x Incident) bars(a iam.Actor) bool {
+func (x Incident) isAboutActor(a iam.Actor) bool {
 	return x.Credential == exposure.Name(a.Principal) && (!a.Admin || x.Lead != x.Credential)
 }
 
@@ -289,7 +289,7 @@ func (s *Service) Open(ctx context.Context, a iam.Actor, org auth.OrgID, in NewI
 		}
 		x.Credential = exposure.Name(who)
 	}
-	if x.bars(a) {
+	if x.isAboutActor(a) {
 		return Incident{}, errSelf
 	}
 	return s.change(ctx, a, x, func(tx *store.Tx) error {

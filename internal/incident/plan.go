@@ -56,7 +56,7 @@ func (s *Service) plan(ctx context.Context, x Incident, m Measures, taken []Step
 			if slices.Contains(m.Spare, e.Credential) || done[[2]string{unlock, e.Credential}] {
 				continue
 			}
-			st, err := s.standing(ctx, tx, x.Org, e.Credential)
+			st, err := s.credentialState(ctx, tx, x.Org, e.Credential)
 			if err != nil {
 				return err
 			}
@@ -85,8 +85,8 @@ func (s *Service) plan(ctx context.Context, x Incident, m Measures, taken []Step
 	return all, more, outage.Wrap(err)
 }
 
-// A standing is the present state of a credential.
-type standing struct {
+// A credentialState is the present state of a credential.
+type credentialState struct {
 	kind                    string
 	way                     containment.Way // zero for a kind that has none
 	everywhere              bool            // the incident is the operator's
@@ -96,14 +96,14 @@ type standing struct {
 	outside                 bool // it can also sign in with something that KeepMQ did not issue
 }
 
-func (s *Service) standing(ctx context.Context, tx *store.Tx, org auth.OrgID, credential string) (standing, error) {
+func (s *Service) credentialState(ctx context.Context, tx *store.Tx, org auth.OrgID, credential string) (credentialState, error) {
 	kind, id, _ := strings.Cut(credential, ":")
-	st := standing{kind: kind, way: s.ways[kind], everywhere: org == "", exists: true}
+	st := credentialState{kind: kind, way: s.ways[kind], everywhere: org == "", exists: true}
 	if st.way.Open != nil {
 		var err error
 		st.enabled, err = st.way.Open(ctx, tx, org, id)
 		if errors.Is(err, sql.ErrNoRows) {
-			return standing{}, nil
+			return credentialState{}, nil
 		}
 		return st, err
 	}
@@ -122,7 +122,7 @@ func (s *Service) standing(ctx context.Context, tx *store.Tx, org auth.OrgID, cr
 	}
 	switch err := tx.QueryRowContext(ctx, records.EnabledQuery(kind), args...).Scan(&st.enabled); {
 	case errors.Is(err, sql.ErrNoRows):
-		return standing{}, nil
+		return credentialState{}, nil
 	case err != nil:
 		return st, err
 	}
@@ -137,7 +137,7 @@ func (s *Service) standing(ctx context.Context, tx *store.Tx, org auth.OrgID, cr
 
 // actions decides what to do with one credential. Derived ones are disabled, not locked,
 // because there may be more of them than an organisation can have locks.
-func (st standing) actions(m Measures, root bool) (all []string) {
+func (st credentialState) actions(m Measures, root bool) (all []string) {
 	add := func(action string, when bool) {
 		if when && st.exists {
 			all = append(all, action)

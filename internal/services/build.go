@@ -121,7 +121,7 @@ func (s *Set) buildHistory(p Process) {
 		Quota:       s.HistoryQuota,
 		MaxChannels: s.HistoryChannels,
 		Leaders:     p.Cluster.Recorders,
-		Sighted:     func(all []presence.Sighting) { s.Presence.Sighted(all) },
+		RecordSeen:  func(all []presence.Observation) { s.Presence.RecordSeen(all) },
 		Observe: func(ctx context.Context, org auth.OrgID, readings []tsdb.Reading) error {
 			return s.Alarms.Observe(ctx, org, readings)
 		},

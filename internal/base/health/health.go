@@ -41,8 +41,8 @@ const (
 	Outside  Kind = "outside" // a service that only the operator uses
 )
 
-// Patience is how long a part may wait before it counts as failed.
-const Patience = 30 * time.Second
+// MaxWait is how long a part may wait before it counts as failed.
+const MaxWait = 30 * time.Second
 
 // A Status is what a part says about itself.
 type Status struct {
@@ -129,7 +129,7 @@ func (t *Tracker) collect(wanted func(Report) bool) []Report {
 		}
 	}
 	for _, r := range t.parts {
-		if r.State == Waiting && now.Sub(r.Since) >= Patience {
+		if r.State == Waiting && now.Sub(r.Since) >= MaxWait {
 			r.State = Failed
 		}
 		add(r)

@@ -21,7 +21,7 @@ func TestLongWaitIsAFailure(t *testing.T) {
 		var tracker Tracker
 		began := time.Now()
 		tracker.Set("database", Status{State: Waiting, Reason: "one"})
-		time.Sleep(Patience - time.Second)
+		time.Sleep(MaxWait - time.Second)
 		tracker.Set("database", Status{State: Waiting, Reason: "another"})
 		wantState(t, &tracker, Waiting, began)
 		time.Sleep(time.Second)

@@ -69,7 +69,7 @@ func (s *Schema) Compile(draft *jsonschema.Draft, without ...string) error {
 	const place = "urn:schema"
 	c := jsonschema.NewCompiler()
 	c.DefaultDraft(draft)
-	c.UseLoader(nowhere{})
+	c.UseLoader(emptyLoader{})
 	c.UseRegexpEngine(s.patterns.compile)
 	err := c.AddResource(place, form)
 	if err == nil {
@@ -99,10 +99,10 @@ func (s *Schema) Validate(v any) error {
 	return err
 }
 
-// nowhere is a loader that finds no schemas, so an untrusted schema cannot cause a fetch or a file read.
-type nowhere struct{}
+// emptyLoader is a loader that finds no schemas, so an untrusted schema cannot cause a fetch or a file read.
+type emptyLoader struct{}
 
-func (nowhere) Load(string) (any, error) {
+func (emptyLoader) Load(string) (any, error) {
 	return nil, errors.New("a schema must not refer to another document")
 }
 

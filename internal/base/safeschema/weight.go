@@ -21,10 +21,13 @@ type weigher struct {
 	rebased  bool           // see Schema.Rebased
 }
 
-// within lists the keywords that contain subschemas: a single one, a list, or an object with arbitrary
-// names. Definitions are counted where they are referred to.
-var within = strings.Fields(`properties patternProperties dependencies dependentSchemas allOf anyOf oneOf not if then else items prefixItems
-	additionalItems additionalProperties contains propertyNames unevaluatedItems unevaluatedProperties contentSchema`)
+// byName lists the keywords that hold an object of subschemas with arbitrary names.
+var byName = strings.Fields(`properties patternProperties dependencies dependentSchemas`)
+
+// within lists all keywords that contain subschemas. The others hold a single one, or a list.
+// Definitions are counted where they are referred to.
+var within = slices.Concat(byName, strings.Fields(`allOf anyOf oneOf not if then else items prefixItems
+	additionalItems additionalProperties contains propertyNames unevaluatedItems unevaluatedProperties contentSchema`))
 
 // anchors lists the keywords that change the meaning of a reference.
 var anchors = strings.Fields(`id $id $anchor $dynamicRef $dynamicAnchor $recursiveRef $recursiveAnchor`)
@@ -55,7 +58,7 @@ func (w *weigher) weigh(v map[string]any) (n int, err error) {
 				continue
 			}
 			m, _ := x.(map[string]any)
-			if slices.Contains(within[:4], k) {
+			if slices.Contains(byName, k) {
 				for _, x := range m {
 					all = append(all, x)
 				}

@@ -116,15 +116,15 @@ func (p *peer) changes() iter.Seq2[auth.Change, error] {
 	})
 }
 
-// backlogPatience is longer than a lease. A store that is too busy to list the changes would need far longer to check every client.
-const backlogPatience = 3 * time.Second
+// backlogTimeout is longer than a lease. A store that is too busy to list the changes would need far longer to check every client.
+const backlogTimeout = 3 * time.Second
 
 // backlog answers a cursor. The peer must be listening already, so that no change falls in between.
 func (h *Hub) backlog(ctx context.Context, c catchup.Cursor) *backlog {
 	if h.cfg.CatchUp == nil || c.Told == (catchup.Position{}) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, backlogPatience)
+	ctx, cancel := context.WithTimeout(ctx, backlogTimeout)
 	defer cancel()
 	changed, err := h.cfg.CatchUp.Since(ctx, c)
 	if err != nil {

@@ -207,9 +207,9 @@ func (f *Front) Linked(ctx context.Context) error {
 	return err
 }
 
-// leased waits for a link with a lease. Except on behalf of askPatiently, it gives up when the lease has expired and a
+// leased waits for a link with a lease. Except on behalf of askForConnected, it gives up when the lease has expired and a
 // dial fails. A dial fails at once if control is known to be down, and otherwise after an election.
-func (f *Front) leased(ctx context.Context, patient bool) (*uplink, error) {
+func (f *Front) leased(ctx context.Context, keepWaiting bool) (*uplink, error) {
 	f.mu.Lock()
 	before := f.failures
 	f.mu.Unlock()
@@ -221,7 +221,7 @@ func (f *Front) leased(ctx context.Context, patient bool) (*uplink, error) {
 		}
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		return lapsed != nil && !patient && f.failures != before
+		return lapsed != nil && !keepWaiting && f.failures != before
 	})
 	if err != nil {
 		return nil, err
@@ -234,21 +234,21 @@ func ask[In, Out any](ctx context.Context, f *Front, m rpc.Method[In, Out], in I
 	return askWithin(ctx, f, false, m, in)
 }
 
-// askPatiently calls control for a connected client. It waits for a lease for as long as a client may be paused.
-func askPatiently[In, Out any](ctx context.Context, f *Front, m rpc.Method[In, Out], in In) (Out, *uplink, error) {
+// askForConnected calls control for a connected client. It waits for a lease for as long as a client may be paused.
+func askForConnected[In, Out any](ctx context.Context, f *Front, m rpc.Method[In, Out], in In) (Out, *uplink, error) {
 	return askWithin(ctx, f, true, m, in)
 }
 
 // askWithin calls control, and retries if a change of leader interrupts the call.
-func askWithin[In, Out any](ctx context.Context, f *Front, patient bool, m rpc.Method[In, Out], in In) (out Out, u *uplink, err error) {
-	patience := holdTime
-	if patient {
-		patience = broker.MaxPause
+func askWithin[In, Out any](ctx context.Context, f *Front, keepWaiting bool, m rpc.Method[In, Out], in In) (out Out, u *uplink, err error) {
+	maxWait := holdTime
+	if keepWaiting {
+		maxWait = broker.MaxPause
 	}
-	waiting, cancel := context.WithTimeout(ctx, patience)
+	waiting, cancel := context.WithTimeout(ctx, maxWait)
 	defer cancel()
 	for {
-		if u, err = f.leased(waiting, patient); err != nil {
+		if u, err = f.leased(waiting, keepWaiting); err != nil {
 			return out, nil, err
 		}
 		out, err = m.Call(ctx, u.conn, in)
@@ -276,8 +276,8 @@ func (f *Front) Sealer(ctx context.Context, org auth.OrgID) (*keyring.Sealer, er
 func (f *Front) keyLink(ctx context.Context) (*rpc.Conn, error) {
 	// After one wait has timed out, a loop over many records must not wait again for each record.
 	_, bounded := ctx.Deadline()
-	impatient := bounded && time.Since(f.epoch) < time.Duration(f.failFast.Load())
-	u, err := f.await(ctx, func(u *uplink) bool { return impatient || u != nil && u.conn.Err() == nil })
+	skipWait := bounded && time.Since(f.epoch) < time.Duration(f.failFast.Load())
+	u, err := f.await(ctx, func(u *uplink) bool { return skipWait || u != nil && u.conn.Err() == nil })
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		f.failFast.Store(int64(time.Since(f.epoch) + time.Second))
 	}

@@ -84,8 +84,8 @@ func TestOnlyAGapStartsCatchingUp(t *testing.T) {
 }
 
 func FuzzSight(f *testing.F) {
-	for _, s := range []sight{{Passed: &broker.Passed{Type: mqtt.CONNECT}, Packet: []byte{0x10, 5}}, {Decided: &broker.Decided{On: broker.OnConnect}}} {
-		b, _ := rpc.Marshal([]sight{s, s})
+	for _, s := range []traceEvent{{Passed: &broker.Passed{Type: mqtt.CONNECT}, Packet: []byte{0x10, 5}}, {Decided: &broker.Decided{On: broker.OnConnect}}} {
+		b, _ := rpc.Marshal([]traceEvent{s, s})
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -94,9 +94,9 @@ func FuzzSight(f *testing.F) {
 				t.Errorf("the trace shows %v", c)
 			}
 		}
-		v := viewer{strangers: map[uint64]stranger{}, Observer: &broker.Observer{Org: "ours00", Claims: func(broker.Connect, string) bool { return false },
+		v := viewer{refusedConns: map[uint64]refusedConn{}, Observer: &broker.Observer{Org: "ours00", Claims: func(broker.Connect, string) bool { return false },
 			Passed: func(p broker.Passed) { shown(p.Connect) }, Decided: func(d broker.Decided) { shown(d.Connect) }}}
-		all, _ := rpc.Unmarshal[[]sight](b)
+		all, _ := rpc.Unmarshal[[]traceEvent](b)
 		for _, s := range all {
 			v.show(s)
 		}

@@ -25,7 +25,7 @@ const (
 
 // Check implements broker.Guard.
 func (f *Front) Check(ctx context.Context, m *engine.Message) error {
-	_, _, err := askPatiently(ctx, f, check, *m)
+	_, _, err := askForConnected(ctx, f, check, *m)
 	return err
 }
 
@@ -34,7 +34,7 @@ func (f *Front) Admit(ctx context.Context, m *engine.Message) (func(), error) {
 	// A client that leaves must not cancel the call: nobody would give its turn back.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
-	turn, u, err := askPatiently(ctx, f, admit, *m)
+	turn, u, err := askForConnected(ctx, f, admit, *m)
 	if err != nil {
 		return nil, err
 	}
@@ -43,13 +43,13 @@ func (f *Front) Admit(ctx context.Context, m *engine.Message) (func(), error) {
 
 // Register implements broker.Registrar.
 func (f *Front) Register(ctx context.Context, ref auth.Ref, inTopic string) error {
-	_, _, err := askPatiently(ctx, f, register, request{Ref: ref, Topic: inTopic})
+	_, _, err := askForConnected(ctx, f, register, request{Ref: ref, Topic: inTopic})
 	return err
 }
 
 // Answer implements broker.Answerer.
 func (f *Front) Answer(ctx context.Context, ref auth.Ref, question []byte) ([]byte, *auth.Grant, error) {
-	v, u, err := askPatiently(ctx, f, answer, request{Ref: ref, Question: question})
+	v, u, err := askForConnected(ctx, f, answer, request{Ref: ref, Question: question})
 	if err != nil || v.Grant == nil {
 		return v.Reply, nil, err
 	}

@@ -14,9 +14,9 @@ import (
 
 // A trace that control reads too slowly loses packets beyond these bounds.
 const (
-	maxSights     = 4096
-	maxSightBytes = 8 << 20
-	maxStrangers  = 256 // refused connections that have not ended yet
+	maxTraceEvents  = 4096
+	maxSightBytes   = 8 << 20
+	maxRefusedConns = 256 // refused connections that have not ended yet
 )
 
 type watchOf struct {
@@ -24,26 +24,26 @@ type watchOf struct {
 	Choice []byte
 }
 
-// A sight is one call of a broker.Observer on the wire. The first item of a stream is empty,
+// A traceEvent is one call of a broker.Observer on the wire. The first item of a stream is empty,
 // and confirms that the observer is installed.
-type sight struct {
+type traceEvent struct {
 	Passed  *broker.Passed // without Packet
 	Packet  []byte
 	Decided *broker.Decided
 }
 
-const observe rpc.Stream[watchOf, sight] = "front.observe"
+const observe rpc.Stream[watchOf, traceEvent] = "front.observe"
 
-func (f *Front) observe(ctx context.Context, w watchOf, send func(sight) error) error {
+func (f *Front) observe(ctx context.Context, w watchOf, send func(traceEvent) error) error {
 	picks, err := f.cfg.Picker(w.Org, w.Choice)
 	if err != nil {
 		return err
 	}
-	sights := make(chan sight, maxSights)
+	traceEvents := make(chan traceEvent, maxTraceEvents)
 	var queued atomic.Int64
-	add := func(s sight) {
+	add := func(s traceEvent) {
 		select {
-		case sights <- s:
+		case traceEvents <- s:
 			queued.Add(int64(len(s.Packet)))
 		default:
 		}
@@ -51,25 +51,25 @@ func (f *Front) observe(ctx context.Context, w watchOf, send func(sight) error) 
 	defer f.broker.Observe(&broker.Observer{
 		Org:     w.Org,
 		Picks:   func(c broker.Connect) bool { return picks(c.Who, c.Client, c.Address) },
-		Claims:  func(broker.Connect, string) bool { return len(sights) < maxSights/8 }, // control decides
-		Decided: func(d broker.Decided) { add(sight{Decided: &d}) },
+		Claims:  func(broker.Connect, string) bool { return len(traceEvents) < maxTraceEvents/8 }, // control decides
+		Decided: func(d broker.Decided) { add(traceEvent{Decided: &d}) },
 		Passed: func(p broker.Passed) {
 			if queued.Load()+int64(p.Size) > maxSightBytes {
 				return
 			}
-			s := sight{Passed: &p}
+			s := traceEvent{Passed: &p}
 			if p.Packet != nil {
 				s.Packet, p.Packet = p.Packet.Append(nil, p.Protocol), nil
 			}
 			add(s)
 		},
 	})()
-	for s := (sight{}); ; queued.Add(-int64(len(s.Packet))) {
+	for s := (traceEvent{}); ; queued.Add(-int64(len(s.Packet))) {
 		if err := send(s); err != nil {
 			return err
 		}
 		select {
-		case s = <-sights:
+		case s = <-traceEvents:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -109,7 +109,7 @@ func (p *peer) observe(ctx context.Context, w *watch) {
 	if p.hub.life.Err() == nil {
 		p.hub.parts.Go(func() {
 			defer signal(started)
-			v := viewer{w.Observer, (w.links.Add(1) - 1) * 1e9, map[uint64]stranger{}}
+			v := viewer{w.Observer, (w.links.Add(1) - 1) * 1e9, map[uint64]refusedConn{}}
 			for s := range observe.Call(w.ctx, p.conn, watchOf{w.Org, w.choice}) {
 				signal(started)
 				v.show(s)
@@ -126,30 +126,30 @@ func (p *peer) observe(ctx context.Context, w *watch) {
 // A viewer passes the events of one link to an observer.
 type viewer struct {
 	*broker.Observer
-	base      uint64 // keeps the connection numbers of fronts apart
-	strangers map[uint64]stranger
+	base         uint64 // keeps the connection numbers of fronts apart
+	refusedConns map[uint64]refusedConn
 }
 
-// A stranger is a refused connection. Only the refusal shows whether it concerns the
+// A refusedConn is a refused connection. Only the refusal shows whether it concerns the
 // observer's organisation, so its CONNECT is held back until then.
-type stranger struct {
+type refusedConn struct {
 	connect *broker.Passed
 	claimed bool
 }
 
-func (v *viewer) show(s sight) {
-	if len(v.strangers) > maxStrangers {
-		clear(v.strangers)
+func (v *viewer) show(s traceEvent) {
+	if len(v.refusedConns) > maxRefusedConns {
+		clear(v.refusedConns)
 	}
 	if p := s.Passed; p != nil {
 		p.Connection, p.Packet = p.Connection+v.base, nil
 		if h, body, _, err := mqtt.Frame(s.Packet, mqtt.MaxPacketSize); err == nil && h.Type != 0 {
 			p.Packet, _ = mqtt.Decode(h, body, p.Protocol) // nil is shown as unreadable
 		}
-		if p.Who.Org == v.Org || v.strangers[p.Connection].claimed {
+		if p.Who.Org == v.Org || v.refusedConns[p.Connection].claimed {
 			v.Passed(*p)
 		} else if p.Type == mqtt.CONNECT {
-			v.strangers[p.Connection] = stranger{connect: p}
+			v.refusedConns[p.Connection] = refusedConn{connect: p}
 		}
 	}
 	if d := s.Decided; d != nil && !unknownAction(d.Rule) {
@@ -161,15 +161,15 @@ func (v *viewer) show(s sight) {
 }
 
 func (v *viewer) claims(d *broker.Decided) bool {
-	s := v.strangers[d.Connection]
+	s := v.refusedConns[d.Connection]
 	if d.On == broker.OnConnect {
 		if s.claimed = v.Claims(d.Connect, d.Reason); s.claimed && s.connect != nil {
 			v.Passed(*s.connect)
 		}
 	}
-	v.strangers[d.Connection] = (stranger{claimed: s.claimed})
+	v.refusedConns[d.Connection] = (refusedConn{claimed: s.claimed})
 	if !s.claimed || d.On == broker.OnEnd {
-		delete(v.strangers, d.Connection)
+		delete(v.refusedConns, d.Connection)
 	}
 	return s.claimed
 }

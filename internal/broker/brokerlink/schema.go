@@ -12,7 +12,7 @@ const eventSchemas rpc.Method[auth.OrgID, eventschema.Spec] = "control.event-sch
 
 // EventSchemas implements broker.SchemaSource.
 func (f *Front) EventSchemas(ctx context.Context, org auth.OrgID) (eventschema.Spec, error) {
-	spec, _, err := askPatiently(ctx, f, eventSchemas, org)
+	spec, _, err := askForConnected(ctx, f, eventSchemas, org)
 	return spec, err
 }
 

@@ -73,7 +73,7 @@ func (g *Group) applyAll() {
 // apply does one task, and reports false if the group stopped first.
 func (g *Group) apply(t task) bool {
 	if t.to != "" {
-		return g.insist("cannot open the copy from the leader", func() error { return g.replaceMachine(t.from, t.to) })
+		return g.retryWrite("cannot open the copy from the leader", func() error { return g.replaceMachine(t.from, t.to) })
 	}
 	if len(t.data) < idSize {
 		return true // Raft's own
@@ -98,7 +98,7 @@ func (g *Group) apply(t task) bool {
 		g.depose() // first, so that nothing is computed from a state without this change
 		p.done <- ErrDeposed
 	}
-	return g.insist("cannot apply a replicated change", func() error { return write(t.index) })
+	return g.retryWrite("cannot apply a replicated change", func() error { return write(t.index) })
 }
 
 func (g *Group) replaceMachine(from, to string) error {

@@ -36,7 +36,7 @@ func (g *Group) compactIfDue() {
 	}
 	g.compacting = true
 	g.tasks.Go(func() {
-		synced := g.insist("cannot write the replicated state", func() error {
+		synced := g.retryWrite("cannot write the replicated state", func() error {
 			g.inUse.RLock()
 			defer g.inUse.RUnlock()
 			return g.machine.Sync()

@@ -210,9 +210,9 @@ func (g *Group) resolve(what string) {
 	}
 }
 
-// insist repeats write until it succeeds, and reports false if the group stopped first.
+// retryWrite repeats write until it succeeds, and reports false if the group stopped first.
 // A node that cannot write must not lead.
-func (g *Group) insist(what string, write func() error) bool {
+func (g *Group) retryWrite(what string, write func() error) bool {
 	for failed := false; ; failed = true {
 		err := write()
 		if err == nil {

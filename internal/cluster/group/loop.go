@@ -213,7 +213,7 @@ func (g *Group) rewriteLog() bool {
 	c := g.stored
 	c.Timeline = g.timeline.encodeUpTo(c.Base.GetIndex())
 	c.Entries = g.entriesAfter(c.Base.GetIndex())
-	return g.insist(cannotWriteLog, func() error { return g.log.Rewrite(c) })
+	return g.retryWrite(cannotWriteLog, func() error { return g.log.Rewrite(c) })
 }
 
 // entriesAfter returns the entries that follow index, which must still be in memory.

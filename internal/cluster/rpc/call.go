@@ -160,8 +160,8 @@ func (c *Conn) serve(f frame) error {
 	return nil
 }
 
-// steer applies a cancellation or a credit to a running handler.
-func (c *Conn) steer(f frame) error {
+// applyControlFrame applies a cancellation or a credit to a running handler.
+func (c *Conn) applyControlFrame(f frame) error {
 	c.mu.Lock()
 	in := c.serving[f.id]
 	c.mu.Unlock()

@@ -86,10 +86,10 @@ func (c *Conn) fail(err error) {
 	c.cancel(errs.Wrap(errs.Unavailable, &cause{text: err.Error(), is: []error{ErrBroken}}, "the connection to another server node was lost; try again"))
 }
 
-// impatient is a reader that fails if no bytes arrive for maxSilence.
-type impatient struct{ nc net.Conn }
+// timeoutReader is a reader that fails if no bytes arrive for maxSilence.
+type timeoutReader struct{ nc net.Conn }
 
-func (r impatient) Read(p []byte) (int, error) {
+func (r timeoutReader) Read(p []byte) (int, error) {
 	if err := r.nc.SetReadDeadline(time.Now().Add(maxSilence)); err != nil {
 		return 0, err
 	}
@@ -97,7 +97,7 @@ func (r impatient) Read(p []byte) (int, error) {
 }
 
 func (c *Conn) read() error {
-	r := bufio.NewReaderSize(impatient{c.nc}, 32<<10)
+	r := bufio.NewReaderSize(timeoutReader{c.nc}, 32<<10)
 	limit := cmp.Or(c.mux.MaxBody, maxBody)
 	for c.ctx.Err() == nil {
 		f, err := readFrame(r, limit)
@@ -120,7 +120,7 @@ func (c *Conn) dispatch(f frame) error {
 	case kindCall:
 		return c.serve(f)
 	case kindCancel, kindCredit:
-		return c.steer(f)
+		return c.applyControlFrame(f)
 	case kindItem, kindResult, kindError:
 		return c.receive(f)
 	}

@@ -22,7 +22,7 @@ func (idleSink) Lost(error)                               {}
 // visit has a new broker claim a session of that kind of owner, and go without a word.
 func (r *rig) visit(node uint64, owner auth.Kind) error {
 	c := NewClient(ClientConfig{
-		Groups: 1, GroupOf: func(engine.PartitionID) int { return 0 }, Patience: timeout, Log: discard,
+		Groups: 1, GroupOf: func(engine.PartitionID) int { return 0 }, LeaderTimeout: timeout, Log: discard,
 		Loaded: func(int) uint64 { return 0 },
 		Dial: func(ctx context.Context, _ int) (net.Conn, error) {
 			return r.dial(0, func(h *Host, nc net.Conn) { h.ServeClients(ctx, node, nc) })

@@ -30,9 +30,9 @@ type ClientConfig struct {
 	Dial func(ctx context.Context, group int) (net.Conn, error)
 	// Loaded returns how many records the leader of a group has loaded, while it does not serve yet.
 	Loaded func(group int) uint64
-	// Patience is how long sessions wait for a leader that makes no progress, before they are lost.
-	Patience time.Duration
-	Log      *slog.Logger
+	// LeaderTimeout is how long sessions wait for a leader that makes no progress, before they are lost.
+	LeaderTimeout time.Duration
+	Log           *slog.Logger
 }
 
 // A Client is an engine whose sessions outlive a change of leader.
@@ -97,7 +97,7 @@ func (c *Client) Limit(org auth.OrgID, l quota.Limits) {
 
 // Layout implements engine.Partitions. It waits out an election.
 func (c *Client) Layout(ctx context.Context, id engine.PartitionID) (layout engine.Layout, err error) {
-	err = c.groupOf(id).patiently(ctx, func() (err error) {
+	err = c.groupOf(id).retryUntilLeader(ctx, func() (err error) {
 		layout, err = c.Store.Layout(ctx, id)
 		return err
 	})
@@ -106,16 +106,16 @@ func (c *Client) Layout(ctx context.Context, id engine.PartitionID) (layout engi
 
 // ChangePart implements engine.Partitions. It waits out an election.
 func (c *Client) ChangePart(ctx context.Context, change engine.PartChange) error {
-	return c.groupOf(change.ID.PartitionID()).patiently(ctx, func() error { return c.Store.ChangePart(ctx, change) })
+	return c.groupOf(change.ID.PartitionID()).retryUntilLeader(ctx, func() error { return c.Store.ChangePart(ctx, change) })
 }
 
-// patiently repeats a call while the group has no leader.
-func (g *group) patiently(ctx context.Context, call func() error) error {
+// retryUntilLeader repeats a call while the group has no leader.
+func (g *group) retryUntilLeader(ctx context.Context, call func() error) error {
 	began := time.Now()
 	for {
 		err := call()
 		answered := !engine.Away(err) || errors.Is(err, engine.ErrLayout) || errors.Is(err, engine.ErrTakenOver)
-		if answered || g.outOfPatience(began) || !sleep.For(ctx, 2*retryPause) {
+		if answered || g.waitTimedOut(began) || !sleep.For(ctx, 2*retryPause) {
 			return err
 		}
 	}
@@ -149,7 +149,7 @@ func (c *Client) Retained(ctx context.Context, id engine.PartitionID, f topic.Fi
 			if failure == nil {
 				return
 			}
-			if !engine.Away(failure) || c.groupOf(id).outOfPatience(progress) || !sleep.For(ctx, 2*retryPause) {
+			if !engine.Away(failure) || c.groupOf(id).waitTimedOut(progress) || !sleep.For(ctx, 2*retryPause) {
 				yield(nil, failure)
 				return
 			}

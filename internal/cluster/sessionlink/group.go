@@ -205,19 +205,19 @@ func (g *group) isStalled() bool {
 	g.mu.Lock()
 	since := g.downSince
 	g.mu.Unlock()
-	return !since.IsZero() && g.outOfPatience(since)
+	return !since.IsZero() && g.waitTimedOut(since)
 }
 
-// outOfPatience reports whether a wait that started at began has timed out. The wait is extended while a new leader
+// waitTimedOut reports whether a wait that started at began has timed out. The wait is extended while a new leader
 // makes progress in loading the group. A leader that fails and starts again does not count as making progress.
-func (g *group) outOfPatience(began time.Time) bool {
+func (g *group) waitTimedOut(began time.Time) bool {
 	loaded := g.cfg.Loaded(g.number)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if loaded > g.loaded {
 		g.loaded, g.loadedAt = loaded, time.Now()
 	}
-	return min(time.Since(began), time.Since(g.loadedAt)) > g.cfg.Patience
+	return min(time.Since(began), time.Since(g.loadedAt)) > g.cfg.LeaderTimeout
 }
 
 // awaitLink waits for a link, or until the next attempt to get one has failed. mu is held.

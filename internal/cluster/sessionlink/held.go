@@ -86,7 +86,7 @@ func (s *held) tellLost(why error) {
 // take claims the session for a new connection. A former one is ended first, on whatever node it is.
 func (s *held) take() (engine.Claimed, error) {
 	host := s.holder.host
-	if !host.awaitRivals(s.claim) {
+	if !host.awaitCompetingSessions(s.claim) {
 		return engine.Claimed{}, errMoved
 	}
 	s.mu.Lock()
@@ -189,7 +189,7 @@ func (s *held) reclaim(r resumption) error {
 	k.Clean, k.Resumes = !r.Persistent, true
 	s.replacedWill = r.ReplacedWill
 	var found engine.Claimed
-	err := host.insist(func() (err error) {
+	err := host.retryForKey(func() (err error) {
 		found, err = host.cfg.Store.Claim(host.ctx, k)
 		return err
 	})
@@ -206,15 +206,15 @@ func (s *held) reclaim(r resumption) error {
 	case r.Persistent && !found.Present:
 		return errDeleted
 	case r.Persistent:
-		return host.insist(func() error { return restorePlace(host.ctx, found.Session, r) })
+		return host.retryForKey(func() error { return restorePlace(host.ctx, found.Session, r) })
 	case len(r.Subscriptions) > 0:
 		_, err = found.Session.Subscribe(host.ctx, r.Subscriptions)
 	}
 	return err
 }
 
-// insist repeats a call that fails because a key is unavailable. The node that has the keys may have failed with the previous leader.
-func (h *Host) insist(do func() error) error {
+// retryForKey repeats a call that fails because a key is unavailable. The node that has the keys may have failed with the previous leader.
+func (h *Host) retryForKey(do func() error) error {
 	for {
 		err := do()
 		passes := errs.CodeOf(err) == errs.Unavailable && !errors.Is(err, engine.ErrDiskFull) && !errors.Is(err, engine.ErrLayout)

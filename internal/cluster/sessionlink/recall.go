@@ -204,9 +204,9 @@ func (h *Host) recallAll(needs map[need]struct{}) error {
 	return nil
 }
 
-// awaitRivals returns when all sessions that matter to a new claim are resumed. It reports false if the Host has stopped.
+// awaitCompetingSessions returns when all sessions that matter to a new claim are resumed. It reports false if the Host has stopped.
 // A further part of a connected session, which a publisher may wait for, has no will and counts against no limit.
-func (h *Host) awaitRivals(k engine.Claim) bool {
+func (h *Host) awaitCompetingSessions(k engine.Claim) bool {
 	if k.Part.Role == engine.Member && k.Bounds == nil && !isClosed(h.resumed) {
 		return h.recall([]need{{Session: k.ID}})
 	}

@@ -81,7 +81,7 @@ func inRig(t *testing.T, run func(*testing.T, *rig)) {
 			})
 			defer plain.Close()
 			r.nodes[node] = NewClient(ClientConfig{
-				Engine: plain, Groups: 1, GroupOf: func(engine.PartitionID) int { return 0 }, Patience: timeout, Log: discard,
+				Engine: plain, Groups: 1, GroupOf: func(engine.PartitionID) int { return 0 }, LeaderTimeout: timeout, Log: discard,
 				Loaded: func(int) uint64 { return r.loaded.Load() },
 				Dial: func(ctx context.Context, _ int) (net.Conn, error) {
 					return r.dial(node, func(h *Host, nc net.Conn) { h.Serve(ctx, uint64(node), nc) })

@@ -199,7 +199,7 @@ func (s *held) read(session engine.Session, f frame) ([]byte, error) {
 			break
 		}
 		want := int(min(count, readStep))
-		err := host.insist(func() (err error) {
+		err := host.retryForKey(func() (err error) {
 			entries, err = session.Read(host.ctx, after, slices.Grow(entries[:0], want)[:0:want])
 			return err
 		})

@@ -187,7 +187,7 @@ func TestOwnTopicsAndUsers(t *testing.T) {
 
 	// Many devices share the user that has registered them. Only a subscription that names one counts.
 	registered := records.Device{Type: "pump", ID: "8", Maker: auth.Principal{Org: f.org, Kind: auth.User, ID: "observer"}}
-	require.OK(t, f.registry.Devices.RegisterSighted(t.Context(), f.org, []records.Device{registered}))
+	require.OK(t, f.registry.Devices.RegisterDiscovered(t.Context(), f.org, []records.Device{registered}))
 	observer.takes("stat/7/RESULT")
 	id, err := f.try(f.admin, Request{Devices: []records.DeviceName{{Type: "pump", ID: "8"}}, Name: "POWER"})
 	require.OK(t, err)

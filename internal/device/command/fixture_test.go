@@ -166,16 +166,17 @@ func (f *fixture) send(name, payload string) (id string) {
 // becomes waits until a command has a status, and a reason with some text.
 func (f *fixture) becomes(id string, status Status, reason string) Command {
 	f.t.Helper()
-	for deadline := time.Now().Add(testTimeout); ; time.Sleep(2 * time.Millisecond) {
-		c, err := f.Get(f.t.Context(), f.admin, f.org, id)
+	var c Command
+	reached := require.Poll(testTimeout, func() bool {
+		var err error
+		c, err = f.Get(f.t.Context(), f.admin, f.org, id)
 		require.OK(f.t, err)
-		if c.Status == status && strings.Contains(c.Reason, reason) {
-			return c
-		}
-		if time.Now().After(deadline) {
-			f.t.Fatalf("%s is %s (%s), want %s (%s)", c.Name, c.Status, c.Reason, status, reason)
-		}
+		return c.Status == status && strings.Contains(c.Reason, reason)
+	})
+	if !reached {
+		f.t.Fatalf("%s is %s (%s), want %s (%s)", c.Name, c.Status, c.Reason, status, reason)
 	}
+	return c
 }
 
 // A peer is a client that acknowledges only when it is told to.

@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"fmt"
 	"math"
 	"regexp"
 	"strings"
@@ -167,16 +168,12 @@ func TestJobsOfABroadcastShareTheirDeadline(t *testing.T) {
 	device.hears("notify-next", "QUEUED")
 	keeps := func(things, slots int) {
 		t.Helper()
-		for deadline := time.Now().Add(testTimeout); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
+		require.Eventually(t, testTimeout, fmt.Sprintf("%d things and %d slots", things, slots), func() bool {
 			require.OK(t, f.jobs.wakeDue(t.Context()))
 			f.jobs.mu.Lock()
-			reached := len(f.jobs.things) == things && len(f.jobs.deadlines.slots) == slots
-			f.jobs.mu.Unlock()
-			if reached {
-				return
-			}
-		}
-		t.Fatalf("want %d things with %d deadlines", things, slots)
+			defer f.jobs.mu.Unlock()
+			return len(f.jobs.things) == things && len(f.jobs.deadlines.slots) == slots
+		})
 	}
 	keeps(2, 1)
 	f.ahead.Store(int64(2 * DefaultTTL))

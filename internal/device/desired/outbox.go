@@ -148,7 +148,7 @@ func (s *Service) loadDue(ctx context.Context, d downlink.Device) error {
 	}
 	s.withOutbox(d, func(o *outbox) { o.add(messages) })
 	if due&pushToBackends != 0 {
-		s.tellBackends(ctx, d.Org, messages)
+		s.publishToBackends(ctx, d.Org, messages)
 	}
 	return nil
 }

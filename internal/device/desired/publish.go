@@ -14,9 +14,9 @@ import (
 // publishTimeout bounds the wait for the engine.
 const publishTimeout = 30 * time.Second
 
-// tellBackends publishes the shadow messages among a device's messages, in order. Sessions keep them
+// publishToBackends publishes the shadow messages among a device's messages, in order. Sessions keep them
 // like any other message, and brokers deliver them to backends only.
-func (s *Service) tellBackends(ctx context.Context, org auth.OrgID, messages []message) {
+func (s *Service) publishToBackends(ctx context.Context, org auth.OrgID, messages []message) {
 	from := auth.Principal{Org: org, Kind: auth.System, ID: auth.ShadowService}
 	for _, m := range messages {
 		if !auth.IsAWS(m.Topic.String()) {

@@ -304,6 +304,6 @@ func (s *Service) update(ctx context.Context, x Shadow, edit func(*session, *rec
 	// Commit point: only what is stored is sent.
 	messages := announce(s.addressOf(table, after.device).named(x.Name), before, after)
 	s.send(d, messages)
-	s.tellBackends(ctx, d.Org, messages)
+	s.publishToBackends(ctx, d.Org, messages)
 	return after, nil
 }

@@ -121,7 +121,7 @@ func (c shadowCall) answer(ctx context.Context, messages []message) {
 	if !c.isBackend {
 		c.send(c.shadow.Device, messages)
 	}
-	c.tellBackends(ctx, c.shadow.Org, messages)
+	c.publishToBackends(ctx, c.shadow.Org, messages)
 }
 
 func (c shadowCall) noShadow() error {

@@ -133,7 +133,7 @@ func (c *catalog) choose(p *page, alarms nameset.Set, refusals []refusal.Refusal
 	if condition := p.selection.condition; condition != nil && !condition.canDecide(&c.index) {
 		return choice{}, errNotInSummaries
 	}
-	c.index.setTrouble(alarms, lastRefusals(refusals))
+	c.index.setAlarmsAndRefusals(alarms, lastRefusals(refusals))
 	chosen := p.of(&c.index, c.views.of(p))
 	chosen.counts.MoreRefused = refusal.Crowded(refusals) && chosen.counts.Refused > 0 && chosen.counts.Offline > 0
 	return chosen, nil

@@ -170,8 +170,8 @@ func countAlarms(alarms nameset.Set, name records.DeviceName) int {
 	return alarms.CountPrefix(name.String() + " ")
 }
 
-// setTrouble stores the current alarms and refusals, and updates the summaries of the devices for which they have changed.
-func (x *index) setTrouble(alarms nameset.Set, refusals map[records.DeviceName]int64) {
+// setAlarmsAndRefusals stores the current alarms and refusals, and updates the summaries of the devices for which they have changed.
+func (x *index) setAlarmsAndRefusals(alarms nameset.Set, refusals map[records.DeviceName]int64) {
 	var changed []records.DeviceName
 	for _, alarm := range alarms.Diff(x.alarms) {
 		source, _, _ := strings.Cut(alarm, " ")

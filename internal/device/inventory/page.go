@@ -136,8 +136,8 @@ func (p *page) compare(a, b key) int {
 	return order
 }
 
-// survey scans one block for a view.
-func (p *page) survey(block int) blockResult {
+// scanBlock scans one block for a view.
+func (p *page) scanBlock(block int) blockResult {
 	none := key{position: position{device: -1}}
 	first, last := none, none
 	counted := p.selection.scan(p.index, block, func(at position) {

@@ -70,7 +70,7 @@ func (v *view) update(p *page) Counts {
 	var counts Counts
 	for i, b := range x.blocks {
 		if v.blocks[i].version != b.version {
-			v.blocks[i] = p.survey(i)
+			v.blocks[i] = p.scanBlock(i)
 		}
 		counts.add(v.blocks[i].tally)
 	}

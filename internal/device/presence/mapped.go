@@ -49,8 +49,8 @@ type link struct {
 	devices    []*mappedDevice // that messages on it were about; usually one
 }
 
-// A Sighting describes an observed message about a mapped device.
-type Sighting struct {
+// A Observation describes an observed message about a mapped device.
+type Observation struct {
 	Device  auth.Principal
 	Created time.Time // distinguishes the device from an earlier one with its name
 	From    auth.Principal
@@ -179,17 +179,17 @@ func (m *mappedDevices) ended(e Event, now time.Time) {
 	}
 }
 
-// Sighted notes messages about mapped devices that exist. It does not wait.
-func (s *Service) Sighted(all []Sighting) {
+// RecordSeen notes messages about mapped devices that exist. It does not wait.
+func (s *Service) RecordSeen(all []Observation) {
 	m, now := s.mapped, s.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for i := range all {
-		m.sighted(&all[i], now)
+		m.observe(&all[i], now)
 	}
 }
 
-func (m *mappedDevices) sighted(x *Sighting, now time.Time) {
+func (m *mappedDevices) observe(x *Observation, now time.Time) {
 	if x.From == x.Device && x.OfflineAfter == 0 {
 		return // its own connection already determines its presence
 	}

@@ -37,7 +37,7 @@ func (w *mappedWorld) do(step string) {
 	if client == "x" {
 		c.Who.Org = theirs
 	}
-	x := Sighting{Device: meter, From: fleet, Topic: "m1/data", At: w.now, OfflineAfter: w.silence}
+	x := Observation{Device: meter, From: fleet, Topic: "m1/data", At: w.now, OfflineAfter: w.silence}
 	switch verb {
 	case "publish":
 		w.Published(c, x.Topic)
@@ -50,10 +50,10 @@ func (w *mappedWorld) do(step string) {
 		w.mapped.expire(w.now)
 	case "own":
 		x.From = meter
-		w.Sighted([]Sighting{x})
+		w.RecordSeen([]Observation{x})
 	default:
 		x.Offline, x.Replayed = strings.Contains(verb, "offline"), strings.Contains(verb, "retained")
-		w.Sighted([]Sighting{x})
+		w.RecordSeen([]Observation{x})
 	}
 }
 
@@ -90,12 +90,12 @@ func TestMappedDevice(t *testing.T) {
 	}
 }
 
-// Sightings may be skipped only while they would change nothing.
+// Observations may be skipped only while they would change nothing.
 func TestSteadyDevice(t *testing.T) {
 	w := newMappedWorld()
 	var steady atomic.Bool
 	w.do("publish:a")
-	w.Sighted([]Sighting{{Device: meter, From: fleet, Topic: "m1/data", At: w.now, Steady: &steady}})
+	w.RecordSeen([]Observation{{Device: meter, From: fleet, Topic: "m1/data", At: w.now, Steady: &steady}})
 	if !steady.Load() {
 		t.Error("it is not steady while its connection is open")
 	}
@@ -103,7 +103,7 @@ func TestSteadyDevice(t *testing.T) {
 	if steady.Load() {
 		t.Error("it is steady without a connection")
 	}
-	w.Sighted([]Sighting{{Device: meter, From: fleet, Topic: "m1/data", At: w.now, Steady: &steady, OfflineAfter: time.Minute}})
+	w.RecordSeen([]Observation{{Device: meter, From: fleet, Topic: "m1/data", At: w.now, Steady: &steady, OfflineAfter: time.Minute}})
 	if steady.Load() {
 		t.Error("it is steady although silence counts")
 	}
@@ -116,7 +116,7 @@ func TestMappedDevicesAreForgotten(t *testing.T) {
 	for i := range 1000 {
 		name := fmt.Sprint("m1/", i)
 		w.Published(c, name)
-		w.Sighted([]Sighting{{Device: meter, From: fleet, Topic: name, At: w.now}})
+		w.RecordSeen([]Observation{{Device: meter, From: fleet, Topic: name, At: w.now}})
 	}
 	w.do("end:a")
 	if n := len(w.mapped.links); n != maxLinks {

@@ -13,8 +13,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A sleeper is a device that is online until it has been silent for some time.
-type sleeper struct {
+// A connectionlessDevice is a device that is online until it has been silent for some time.
+type connectionlessDevice struct {
 	who          auth.Principal
 	offlineAfter time.Duration
 }
@@ -29,25 +29,25 @@ func (s *Service) nobody(ctx context.Context) error {
 	if err != nil {
 		return outage.Wrap(err)
 	}
-	var sleepers []sleeper
+	var connectionless []connectionlessDevice
 	for _, org := range orgs {
 		kept, err := s.disconnectOrg(store.ForOrg(ctx, string(org)), org, noted)
 		if err != nil {
 			return outage.Wrap(err)
 		}
-		sleepers = append(sleepers, kept...)
+		connectionless = append(connectionless, kept...)
 	}
 	s.mu.Lock()
 	s.early = nil
 	s.mu.Unlock()
-	for _, x := range sleepers {
+	for _, x := range connectionless {
 		s.resume(x)
 	}
 	return nil
 }
 
 // disconnectOrg marks the clients of one organisation as disconnected, except for those in noted. It returns the devices that stay online.
-func (s *Service) disconnectOrg(ctx context.Context, org auth.OrgID, noted map[key]bool) ([]sleeper, error) {
+func (s *Service) disconnectOrg(ctx context.Context, org auth.OrgID, noted map[key]bool) ([]connectionlessDevice, error) {
 	types, err := store.Read(ctx, s.DB, func(tx *store.Tx) (records.TypeMappings, error) {
 		all, err := records.ReadMappings(ctx, tx, org)
 		return all[org], err
@@ -59,11 +59,11 @@ func (s *Service) disconnectOrg(ctx context.Context, org auth.OrgID, noted map[k
 	if err != nil {
 		return nil, errs.While("list connected clients", err)
 	}
-	var kept []sleeper
+	var kept []connectionlessDevice
 	var gone []storedClient
 	for _, c := range connected {
 		if m := types[c.device.Type]; m != nil && m.OfflineAfter != 0 {
-			kept = append(kept, sleeper{deviceOf(org, c.client), m.OfflineAfter})
+			kept = append(kept, connectionlessDevice{deviceOf(org, c.client), m.OfflineAfter})
 		} else if !noted[c.key] {
 			gone = append(gone, c)
 		}
@@ -115,7 +115,7 @@ func deviceOf(org auth.OrgID, client string) auth.Principal {
 }
 
 // resume follows a device that is stored as online, without noting a change.
-func (s *Service) resume(x sleeper) {
+func (s *Service) resume(x connectionlessDevice) {
 	m, now := s.mapped, s.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/link"
 )
 
-// askAgain is how long after a refusal a gateway tries again to publish for a device.
-const askAgain = 10 * time.Second
+// refusedRetryDelay is how long after a refusal a gateway tries again to publish for a device.
+const refusedRetryDelay = 10 * time.Second
 
 // spoolSource returns the source of a record. For a reading of an attached device, the source
 // starts with the device's name, as in "meter:m-17/hall".
@@ -76,7 +76,7 @@ func (r *refusedDevices) note(device string, refused bool) {
 func (r *refusedDevices) lately(device string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return time.Since(r.all[device].last) < askAgain
+	return time.Since(r.all[device].last) < refusedRetryDelay
 }
 
 // forget makes the gateway try all devices again.

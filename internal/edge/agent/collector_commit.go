@@ -11,8 +11,8 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/plant"
 )
 
-// writeAgain is the pause after the disk has refused readings for which a source waits.
-const writeAgain = time.Second
+// writeRetryDelay is the pause after the disk has refused readings for which a source waits.
+const writeRetryDelay = time.Second
 
 // commits is the part of a collector's state that serves MQTT sources.
 //
@@ -117,7 +117,7 @@ func (c *collector) finish(b batch, stored bool) {
 		return
 	}
 	c.held = slices.DeleteFunc(b.readings, func(r timedReading) bool { return !r.held })
-	c.notBefore = time.Now().Add(writeAgain)
+	c.notBefore = time.Now().Add(writeRetryDelay)
 	for _, m := range b.marks {
 		if _, newer := c.marks[m.Key]; !newer {
 			c.marks[m.Key] = m

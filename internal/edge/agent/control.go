@@ -63,10 +63,10 @@ func (s *station) serveLink(ctx context.Context) error {
 	defer session.Close()
 	all.Go(func() { // reconnect after a renewal, so that revoking the current certificate ends the link
 		defer cancel()
-		for look := time.Tick(5 * lookEvery); d.current.Load() == cert && ctx.Err() == nil; {
+		for ticks := time.Tick(5 * pollInterval); d.current.Load() == cert && ctx.Err() == nil; {
 			select {
 			case <-ctx.Done():
-			case <-look:
+			case <-ticks:
 			case <-s.reconnected: // the outage that broke the uplink may have left the link half open
 				timeout := time.AfterFunc(pingWithin, cancel)
 				_, err := session.Ping()
@@ -149,7 +149,7 @@ func (s *station) answer(ctx context.Context, q link.Request) (a link.Answer, er
 
 // watch returns the agent's state and its replies to commands, once their tag differs from the argument unless.
 func (s *station) watch(ctx context.Context, unless string) (a link.Answer, err error) {
-	for look := time.Tick(2 * lookEvery); ; {
+	for ticks := time.Tick(2 * pollInterval); ; {
 		a.Report.State, a.Replies = s.state(), s.commands.journal.replies()
 		b, err := json.Marshal([]any{a.Report.State, a.Replies})
 		if a.Tag = fmt.Sprintf("%.12x", sha256.Sum256(b)); a.Tag != unless || err != nil {
@@ -158,7 +158,7 @@ func (s *station) watch(ctx context.Context, unless string) (a link.Answer, err 
 		select {
 		case <-ctx.Done():
 			return a, ctx.Err()
-		case <-look:
+		case <-ticks:
 		}
 	}
 }

@@ -24,7 +24,7 @@ import (
 const (
 	configurationFile = "configuration.json"
 	leastTrial        = 2 * time.Second
-	lookEvery         = 100 * time.Millisecond
+	pollInterval      = 100 * time.Millisecond
 )
 
 // The key "batch" is stored as a comment. After a downgrade, an older agent would otherwise
@@ -163,7 +163,7 @@ func (s *supervisor) change(ctx context.Context, v link.Version) {
 	s.show(v, false)
 	old := s.plant.Load()
 	for i := 0; i < 50 && old.Starting() && ctx.Err() == nil; i++ { // to know what worked before
-		time.Sleep(lookEvery)
+		time.Sleep(pollInterval)
 	}
 	before := old.Health()
 	s.heard = old.Heard()
@@ -214,7 +214,7 @@ func (s *supervisor) try(ctx context.Context, v link.Version, old *plant.Plant, 
 	s.refused.forget()
 	before = s.plant.Load().HealthBefore(old, before)
 	s.log.Info("configuration on trial", "version", v.Number)
-	for began, look := time.Now(), time.Tick(lookEvery); ; {
+	for began, ticks := time.Now(), time.Tick(pollInterval); ; {
 		x, age := s.plant.Load(), time.Since(began)
 		if err := s.newRefusal(old, x); err != nil {
 			return nil, err
@@ -233,7 +233,7 @@ func (s *supervisor) try(ctx context.Context, v link.Version, old *plant.Plant, 
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
-		case <-look:
+		case <-ticks:
 		case q := <-s.orders:
 			if q.Op == link.OpConfigure && q.Version.ID != v.ID {
 				return &q.Version, nil

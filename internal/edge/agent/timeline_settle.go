@@ -48,7 +48,7 @@ func (t *timeline) settle(serverTime time.Time) (clockCheck, error) {
 	if err := t.settleEarlierBootsLocked(); err != nil {
 		return check, err
 	}
-	t.nameCutsLocked()
+	t.reportCutsLocked()
 	t.pruneLocked()
 	_ = t.saveLocked() // a full disk must not keep readings from being delivered; append tries again
 	return check, nil
@@ -87,7 +87,7 @@ func (t *timeline) settleEarlierBootsLocked() error {
 		if end == first {
 			continue
 		}
-		if err := t.nameGapLocked(t.Periods[first], t.Periods[end]); err != nil {
+		if err := t.reportGapLocked(t.Periods[first], t.Periods[end]); err != nil {
 			return err
 		}
 		for i := first; i < end; i++ {
@@ -98,9 +98,9 @@ func (t *timeline) settleEarlierBootsLocked() error {
 	return nil
 }
 
-// nameGapLocked reports the readings from the period first up to the period next as lost. They were
+// reportGapLocked reports the readings from the period first up to the period next as lost. They were
 // taken after the last reading with a known time, and before the boot of next.
-func (t *timeline) nameGapLocked(first, next period) error {
+func (t *timeline) reportGapLocked(first, next period) error {
 	gap := link.EdgeGap{From: first.Floor, To: next.Origin.Add(next.Shift), Reason: lossUndated}
 	if before := t.trueTimeLocked(first.After); before.After(gap.From) {
 		gap.From = before
@@ -123,8 +123,8 @@ func (t *timeline) nameGapLocked(first, next period) error {
 	return nil
 }
 
-// nameCutsLocked reports the moments before each crash or power cut, in which readings waited in memory.
-func (t *timeline) nameCutsLocked() {
+// reportCutsLocked reports the moments before each crash or power cut, in which readings waited in memory.
+func (t *timeline) reportCutsLocked() {
 	for _, cut := range t.Cuts {
 		if from := t.trueTimeLocked(cut); !from.IsZero() { // or it lies in a gap already
 			t.spool.gap(link.EdgeGap{From: from, To: from.Add(maxBuffered), Reason: lossCut})

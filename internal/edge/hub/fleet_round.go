@@ -275,10 +275,10 @@ func (r *round) advance(t tally) {
 	}
 }
 
-// vacancies says to how many devices a round may send: in total, within the phases, and outside them.
-type vacancies struct{ total, phased, unphased int }
+// freeSlots says to how many devices a round may send: in total, within the phases, and outside them.
+type freeSlots struct{ total, phased, unphased int }
 
-func (f fleet) vacancies(t tally, now time.Time) (free vacancies) {
+func (f fleet) freeSlots(t tally, now time.Time) (free freeSlots) {
 	if f.state != Running || !f.checked {
 		return free
 	}
@@ -295,7 +295,7 @@ func (f fleet) vacancies(t tally, now time.Time) (free vacancies) {
 
 // choose gives the free slots to waiting devices that are online.
 func (r *round) choose(ctx context.Context) error {
-	free := r.fleet.vacancies(r.tally, r.now)
+	free := r.fleet.freeSlots(r.tally, r.now)
 	for i := range r.members {
 		m := &r.members[i]
 		if len(r.sends) >= free.total {

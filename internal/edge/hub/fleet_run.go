@@ -92,7 +92,7 @@ func (x *fleetRunner) step(ctx context.Context) (busy bool, err error) {
 	for _, h := range heads {
 		x.templates[h.revisionID] = known[h.revisionID]
 		if parsed := known[h.revisionID]; parsed != nil {
-			parsed.tracker.hear(changes[h.org], queuedBatches*x.batch)
+			parsed.tracker.queueChanges(changes[h.org], queuedBatches*x.batch)
 		}
 		more, problem := x.stepFleet(store.ForOrg(ctx, string(h.org)), h)
 		if problem != nil {
@@ -128,10 +128,10 @@ func (x *fleetRunner) stepFleet(ctx context.Context, h fleetHead) (busy bool, er
 	}
 	var candidates []records.DeviceName
 	if blank.last {
-		candidates = tracker.candidates(f.vacancies(t, blank.now))
+		candidates = tracker.candidates(f.freeSlots(t, blank.now))
 	}
 	blank.names = append(blank.names, candidates...)
-	r, err := x.play(ctx, h, tracker.scope, blank)
+	r, err := x.runRound(ctx, h, tracker.scope, blank)
 	if err != nil {
 		tracker.enqueue(blank.names...)
 		return retryIfChanged(err)
@@ -154,9 +154,9 @@ func retryIfChanged(err error) (busy bool, _ error) {
 	return false, err
 }
 
-// play tries a round on a snapshot, which shows whether it has anything to write, and which renderings must be parsed.
+// runRound tries a round on a snapshot, which shows whether it has anything to write, and which renderings must be parsed.
 // It parses those outside any transaction, and then decides again with the write lock.
-func (x *fleetRunner) play(ctx context.Context, h fleetHead, scope string, blank round) (*round, error) {
+func (x *fleetRunner) runRound(ctx context.Context, h fleetHead, scope string, blank round) (*round, error) {
 	var r round
 	decide := func(tx *store.Tx) error {
 		r = blank

@@ -70,8 +70,8 @@ func (t *tracker) setPace(f fleet) {
 	}
 }
 
-// hear queues changed devices, or restarts the scan if the queue would exceed limit. A nil c says that changes were not collected.
-func (t *tracker) hear(c *changeSet, limit int) {
+// queueChanges queues changed devices, or restarts the scan if the queue would exceed limit. A nil c says that changes were not collected.
+func (t *tracker) queueChanges(c *changeSet, limit int) {
 	if c == nil || c.all {
 		*t = tracker{}
 		return
@@ -138,7 +138,7 @@ func (t *tracker) scan(ctx context.Context, db store.DB, f fleet, batch int) err
 }
 
 // candidates returns as many waiting devices as may be sent their configuration.
-func (t *tracker) candidates(free vacancies) []records.DeviceName {
+func (t *tracker) candidates(free freeSlots) []records.DeviceName {
 	names := t.readyUnphased.take(min(free.unphased, free.total))
 	return append(names, t.readyPhased.take(min(free.phased, free.total-len(names)))...)
 }

@@ -42,7 +42,7 @@ func (s *Service) follow(a *agent) {
 		}
 		known, err := s.stored(a.life, a.device)
 		if err == nil {
-			err = s.steer(a, state, known)
+			err = s.syncVersion(a, state, known)
 		}
 		if debt := max(time.Until(paidUp), 0); debt > storeBurst*storeEvery {
 			within = storeEvery
@@ -72,8 +72,8 @@ func (a *agent) watch(within time.Duration, unless string, storedReplies []strin
 	return a.ask(ctx, within, link.Request{Op: link.OpWatch, Unless: unless, Stored: storedReplies})
 }
 
-// steer sends the newest version to an agent that does not know it, and confirms its trial.
-func (s *Service) steer(a *agent, state link.State, known EdgeDevice) error {
+// syncVersion sends the newest version to an agent that does not know it, and confirms its trial.
+func (s *Service) syncVersion(a *agent, state link.State, known EdgeDevice) error {
 	q := link.Request{Op: link.OpConfirm, Version: link.Version{ID: known.wantedID, Number: known.Wanted}}
 	switch known.wantedID {
 	case "", state.Running.ID, state.Failed.ID:

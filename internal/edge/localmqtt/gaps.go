@@ -75,12 +75,12 @@ func (s *Session) noteReturn(present bool, now time.Time) {
 	lastQoS0 := s.markedTime(s.record.qos0Key())
 	switch {
 	case !present && s.record.Began.IsZero():
-		s.nameGap(gapMoved, from, now, 0)
+		s.reportGap(gapMoved, from, now, 0)
 	case !present:
-		s.nameGap(gapNoSession, from, now, 0)
+		s.reportGap(gapNoSession, from, now, 0)
 	case !lastQoS0.IsZero() && from.Sub(lastQoS0) <= s.readers[0].Source.Timeout:
 		away.qos0Named = true
-		s.nameGap(gapQoS0, from, now, 0)
+		s.reportGap(gapQoS0, from, now, 0)
 	}
 }
 
@@ -95,7 +95,7 @@ func (s *Session) noteQoS0(retained bool, now time.Time) {
 		return
 	}
 	away.qos0Named = true
-	s.nameGap(gapQoS0, away.from, away.to, 0)
+	s.reportGap(gapQoS0, away.from, away.to, 0)
 }
 
 // noteBacklogEnd reports a gap if the backlog had just the size at which brokers usually stop queueing.
@@ -103,7 +103,7 @@ func (s *Session) noteBacklogEnd() {
 	c := s.conn
 	full := c.backlog.count >= usualQueue && c.backlog.count <= usualQueue+queueMargin
 	if full && !c.backlog.dropped && !c.absence.from.IsZero() {
-		s.nameGap(gapFullQueue, c.absence.from, c.absence.to, 0)
+		s.reportGap(gapFullQueue, c.absence.from, c.absence.to, 0)
 	}
 }
 
@@ -124,17 +124,17 @@ func (s *Session) notePacketID(id uint16, now time.Time) {
 	}
 }
 
-// nameDropped reports the gap of the dropped messages that have been counted since the last call.
-func (s *Session) nameDropped(now time.Time) {
+// reportDropped reports the gap of the dropped messages that have been counted since the last call.
+func (s *Session) reportDropped(now time.Time) {
 	c := s.conn
 	if c.dropped > 0 {
-		s.nameGap(gapDropped, c.droppedFrom, now, c.dropped)
+		s.reportGap(gapDropped, c.droppedFrom, now, c.dropped)
 		c.dropped = 0
 	}
 }
 
-// nameGap reports a gap of at least a second. count is 0 if it is not known.
-func (s *Session) nameGap(why string, from, to time.Time, count int) {
+// reportGap reports a gap of at least a second. count is 0 if it is not known.
+func (s *Session) reportGap(why string, from, to time.Time, count int) {
 	if to.Sub(from) < time.Second { // also if the clock is not set yet
 		to = from.Add(time.Second)
 	}

@@ -91,7 +91,7 @@ func (s *Session) listen(ctx context.Context) error {
 		s.acknowledge()
 	}
 	now := time.Now()
-	s.nameDropped(now)
+	s.reportDropped(now)
 	for _, r := range s.readers {
 		r.Report(r.points.silent(now))
 	}
@@ -136,14 +136,14 @@ func (s *Session) round(ctx context.Context, request func(context.Context) error
 
 // takeBatch waits for a message until its second context ends, and commits it together with the other messages that are
 // ready. It returns how many of them must be acknowledged.
-func (s *Session) takeBatch(ctx, patience context.Context) (int, error) {
+func (s *Session) takeBatch(ctx, waitCtx context.Context) (int, error) {
 	c := s.conn
-	impatient, cancel := context.WithCancel(patience)
+	receiveCtx, cancel := context.WithCancel(waitCtx)
 	defer cancel()
 	var answers []answer
 	taken := 0
 	for bytes := 0; taken < maxBatch && bytes < maxBatchBytes; taken++ {
-		m, err := c.Receive(impatient)
+		m, err := c.Receive(receiveCtx)
 		if err != nil {
 			break
 		}

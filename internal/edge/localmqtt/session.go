@@ -187,7 +187,7 @@ func (s *Session) disconnect(ctx context.Context) {
 	}
 	ctx = context.WithoutCancel(ctx)
 	now := time.Now()
-	s.nameDropped(now)
+	s.reportDropped(now)
 	// A connection that breaks may have been dead for as long as the keep-alive takes to notice.
 	alive := now.Add(-keepAlive * 3 / 2)
 	if err := s.conn.Close(ctx); err == nil || errors.Is(err, io.EOF) {

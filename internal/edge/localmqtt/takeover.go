@@ -33,7 +33,7 @@ func (s *Session) TakeOver(ctx context.Context, readers []*Reader, commit Commit
 		s.disconnect(ctx)
 	}
 	if err != nil && !s.record.Began.IsZero() { // otherwise its first connection reports the gap
-		s.nameGap(gapMoved, began, time.Now(), 0)
+		s.reportGap(gapMoved, began, time.Now(), 0)
 	}
 	s.inheritMarks(old)
 }

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	restFor     = 10 * time.Second // before a block that the device ignored is read again
-	rejoinEvery = 10 * time.Minute // blocks that were split are tried whole again
-	together    = time.Second      // values that a poll read within this time of its end share one timestamp
-	lateAfter   = 3 * time.Second  // of delay, summed over polls, until that is a problem
+	restFor          = 10 * time.Second // before a block that the device ignored is read again
+	rejoinEvery      = 10 * time.Minute // blocks that were split are tried whole again
+	sharedTimeWindow = time.Second      // values that a poll read within this time of its end share one timestamp
+	lateAfter        = 3 * time.Second  // of delay, summed over polls, until that is a problem
 )
 
 // finishWithin is how long a poller that is stopped waits for the answer to its last request.
@@ -210,7 +210,7 @@ func (p *Poller) poll(ctx context.Context) ([]plan.Sample, error) {
 // are half as large if their values share a timestamp.
 func shareTime(samples []plan.Sample) {
 	for i := range samples {
-		if time.Since(samples[i].Time) < together {
+		if time.Since(samples[i].Time) < sharedTimeWindow {
 			samples[i].Time = time.Time{}
 		}
 	}

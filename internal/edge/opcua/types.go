@@ -18,9 +18,9 @@ const (
 	maxTypeParts = 20_000
 	// bytesPerPart is how much text counts as a further part.
 	bytesPerPart = 512
-	// typesLast is how long descriptions of types are trusted. A new PLC program changes them.
-	typesLast = 10 * time.Minute
-	// typesRetry replaces typesLast while a structure cannot be decoded.
+	// typeCacheTTL is how long descriptions of types are trusted. A new PLC program changes them.
+	typeCacheTTL = 10 * time.Minute
+	// typesRetry replaces typeCacheTTL while a structure cannot be decoded.
 	typesRetry = time.Minute
 )
 
@@ -47,7 +47,7 @@ func newTypeCache(s *session) *typeCache {
 
 func (t *typeCache) reset() {
 	t.byEncoding, t.byID, t.dictionaries = map[string]*dataType{}, map[string]*dataType{}, map[string]*dictionary{}
-	t.parts, t.expires = 0, time.Now().Add(typesLast)
+	t.parts, t.expires = 0, time.Now().Add(typeCacheTTL)
 }
 
 // members returns the samples for a value of a node, or a fault that holds for all of them.

@@ -68,7 +68,7 @@ func (b *board) run(ctx context.Context) {
 		if began {
 			b.log.Warn("a source is failing; the others are still being read", "address", b.place(), "err", err)
 		}
-		retry.Max = b.longestRest(err)
+		retry.Max = b.maxRetryDelay(err)
 		retry.Wait(ctx)
 	}
 }

@@ -33,8 +33,8 @@ func (b *board) subscribe(ctx context.Context, session *localmqtt.Session, commi
 	b.read = func(ctx context.Context, _ plan.Report) error { return session.Run(ctx, readers, commitEvents) }
 }
 
-// longestRest returns how long the board may wait at most after an error.
-func (b *board) longestRest(err error) time.Duration {
+// maxRetryDelay returns how long the board may wait at most after an error.
+func (b *board) maxRetryDelay(err error) time.Duration {
 	code := errs.CodeOf(err)
 	refused := code == errs.Unauthenticated || code == errs.Denied // fast retries would only fill the broker's log
 	if b.source.MQTT() && !refused {

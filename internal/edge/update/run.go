@@ -31,8 +31,8 @@ const (
 	maxAnswer = 4 << 20
 )
 
-// unfit is a permanent fault of a version or of this device, so a retry does not help.
-type unfit struct{ error }
+// permanentError is a permanent fault of a version or of this device, so a retry does not help.
+type permanentError struct{ error }
 
 // Connected notes that the agent has reached the broker.
 func (u *Updater) Connected() {
@@ -78,7 +78,7 @@ func (u *Updater) Run(ctx context.Context, base string, client func() *http.Clie
 // check asks once. Naming the running version is also the report of a success.
 func (u *Updater) check(ctx context.Context, s *session) (restart bool, err error) {
 	var offer tuf.Target
-	if err = u.confess(ctx, s); err == nil {
+	if err = u.reportFailure(ctx, s); err == nil {
 		err = s.call(ctx, http.MethodGet, "/update/"+u.Artifact+"?version="+url.QueryEscape(cmp.Or(u.state.Current.Version, u.Version)), nil, &offer)
 	}
 	if err != nil || offer.Version == "" {
@@ -86,15 +86,15 @@ func (u *Updater) check(ctx context.Context, s *session) (restart bool, err erro
 	}
 	err = u.prepare(ctx, s, offer.Version)
 	_, local := errors.AsType[*fs.PathError](err)
-	if _, final := errors.AsType[unfit](err); (final || local || errors.Is(err, pull.ErrMismatch)) && ctx.Err() == nil {
+	if _, final := errors.AsType[permanentError](err); (final || local || errors.Is(err, pull.ErrMismatch)) && ctx.Err() == nil {
 		u.prune(u.state.Current)
-		return false, errors.Join(u.reject(offer.Version, err), u.confess(ctx, s))
+		return false, errors.Join(u.reject(offer.Version, err), u.reportFailure(ctx, s))
 	}
 	return err == nil, err
 }
 
-// confess reports a failure until the server has received it.
-func (u *Updater) confess(ctx context.Context, s *session) error {
+// reportFailure reports a failure until the server has received it.
+func (u *Updater) reportFailure(ctx context.Context, s *session) error {
 	if u.state.Failure.Version == "" {
 		return nil
 	}
@@ -120,12 +120,12 @@ func notFound(err error) bool {
 func (u *Updater) prepare(ctx context.Context, s *session, version string) error {
 	trusted, _, err := tuf.Describe(u.state.Trust.Root)
 	if err != nil {
-		return unfit{err}
+		return permanentError{err}
 	}
 	var proof tuf.Proof
 	// Naming the root lets a restored server notice that it has lost it.
 	if err := s.call(ctx, http.MethodGet, fmt.Sprint("/tuf/proof.json?root=", trusted), nil, &proof); notFound(err) {
-		return unfit{err}
+		return permanentError{err}
 	} else if err != nil {
 		return err
 	}
@@ -134,12 +134,12 @@ func (u *Updater) prepare(ctx context.Context, s *session, version string) error
 		return fmt.Errorf("the server lacks root %d; an owner must run keepmq artifact root renew: %w", trusted, err)
 	}
 	if err != nil {
-		return unfit{err}
+		return permanentError{err}
 	}
 	u.state.Trust = verified.Trust
 	t, err := verified.Find(u.Artifact, version)
 	if err != nil {
-		return unfit{err}
+		return permanentError{err}
 	}
 	u.prune(t)
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.base+"/files/"+t.Name+"/"+t.Version, nil)
@@ -176,7 +176,7 @@ func (u *Updater) try(ctx context.Context, program string) error {
 		err = cause
 	}
 	if err != nil {
-		return unfit{fmt.Errorf("the file does not run as an agent on this device: %w %.150s", err, bytes.TrimSpace(out))}
+		return permanentError{fmt.Errorf("the file does not run as an agent on this device: %w %.150s", err, bytes.TrimSpace(out))}
 	}
 	return nil
 }

@@ -41,15 +41,15 @@ func Issue(ctx context.Context, r *Service, a iam.Actor, org auth.OrgID, name re
 		case reach.limited:
 			return r.limitCredential(ctx, tx, reach, d, enrolment, e)
 		case enrolment == "":
-			return r.takeBack(ctx, tx, d, e)
+			return r.withdrawLimitedCredentials(ctx, tx, d, e)
 		}
 		return nil
 	})
 }
 
-// takeBack runs after a rotation by an account without limits. It withdraws the enrolment tokens that limited
+// withdrawLimitedCredentials runs after a rotation by an account without limits. It withdraws the enrolment tokens that limited
 // accounts have issued, and warns if a gateway has other credentials from such accounts.
-func (r *Service) takeBack(ctx context.Context, tx *store.Tx, d records.Device, e *iam.Effect) error {
+func (r *Service) withdrawLimitedCredentials(ctx context.Context, tx *store.Tx, d records.Device, e *iam.Effect) error {
 	err := withdrawLimitedEnrolments(ctx, tx, d.Org, d.Name())
 	if err != nil || d.Class != records.ClassGateway {
 		return err

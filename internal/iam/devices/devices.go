@@ -156,7 +156,7 @@ func (r *Service) insertRow(ctx context.Context, tx *store.Tx, d records.Device,
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19)`
 	_, err = tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, uid, d.Class, gatewayType, gatewayID,
 		tokens.HashToken(r.core.Ring, d.Principal(), f.Token), d.TokenVersion, d.Created.UnixMicro(), iam.OrNull(f.Scram), d.Registers,
-		d.Info.Text(), d.Metadata, d.Extensions, int64(d.Maker.Kind), d.Maker.ID, d.StatedMetadata, from == sighted)
+		d.Info.Text(), d.Metadata, d.Extensions, int64(d.Maker.Kind), d.Maker.ID, d.StatedMetadata, from == discovered)
 	if store.IsUnique(err) {
 		return d, errs.E(errs.Conflict, "device %q of type %q exists", d.ID, d.Type)
 	}

@@ -150,13 +150,13 @@ func (r *Service) handOver(ctx context.Context, tx *store.Tx, d records.Device, 
 	if err != nil {
 		return result, err
 	}
-	h.From, h.Stayed = sortOut(groups, before, after)
+	h.From, h.Stayed = splitHandoverGroups(groups, before, after)
 	if err := r.insertHandover(ctx, tx, d.Org, h, true); err != nil {
 		return result, err
 	}
 	r.forgetRefusals(tx, d.Org, h.Source)
 	result.Handover = h
-	result.Notes = append(result.Notes, whoStillSees(d, h)...)
+	result.Notes = append(result.Notes, visibilityNotes(d, h)...)
 	return result, nil
 }
 
@@ -314,8 +314,8 @@ func (r *Service) patchMetadata(ctx context.Context, tx *store.Tx, d records.Dev
 	return err
 }
 
-// sortOut returns the groups that have given a device away, and those that still have it. The first of named is the group that received it.
-func sortOut(named []records.Group, before, after []string) (from, stayed []string) {
+// splitHandoverGroups returns the groups that have given a device away, and those that still have it. The first of named is the group that received it.
+func splitHandoverGroups(named []records.Group, before, after []string) (from, stayed []string) {
 	for _, g := range named[1:] {
 		from = append(from, g.ID)
 	}
@@ -355,8 +355,8 @@ func (r *Service) insertHandover(ctx context.Context, tx *store.Tx, org auth.Org
 	return nil
 }
 
-// whoStillSees names the ways in which somebody may see both customers' periods.
-func whoStillSees(d records.Device, h records.Handover) (notes []string) {
+// visibilityNotes names the ways in which somebody may see both customers' periods.
+func visibilityNotes(d records.Device, h records.Handover) (notes []string) {
 	if len(h.Stayed) > 0 {
 		notes = append(notes, "These groups keep the device, and see both customers' periods: "+strings.Join(h.Stayed, ", ")+".")
 	}

@@ -21,7 +21,7 @@ type origin int
 
 const (
 	created     origin = iota // it has sent nothing yet
-	sighted                   // a mapping has found it in messages that arrived after the deletion
+	discovered                // a mapping has found it in messages that arrived after the deletion
 	replacement               // it takes over the history, the alarms and the hand-overs
 )
 
@@ -94,7 +94,7 @@ func (r *Service) takeID(ctx context.Context, tx *store.Tx, d records.Device, fr
 		return r.changeTombstone(ctx, tx, d.Org, t, `DELETE FROM device_tombstone`+whereTombstone)
 	case !found:
 		return r.takeUnknownID(ctx, tx, d, from)
-	case from == sighted:
+	case from == discovered:
 		t.Reused = t.Deleted + 1
 	default:
 		t.Reused = max(d.Created.UnixMilli(), t.Deleted+1)
@@ -116,7 +116,7 @@ func (r *Service) takeUnknownID(ctx context.Context, tx *store.Tx, d records.Dev
 		return err
 	}
 	t.Reused = t.Deleted
-	if from == sighted {
+	if from == discovered {
 		t.Reused = 1 // its first message may have waited for any time
 	}
 	return r.markReused(ctx, tx, d.Org, t)

@@ -150,7 +150,7 @@ func (x *removal) plan(ctx context.Context, all []access.Belonging, c Choices) e
 		it.before = standings[b.Owner.ID]
 		x.items = append(x.items, it)
 	}
-	return x.checkTaker(keys)
+	return x.checkNewOwner(keys)
 }
 
 // choose returns the choice for an item; its parent must have a choice already. A choice without an Action stops
@@ -183,8 +183,8 @@ func (x *removal) choose(it *item, c Choices) (Choice, error) {
 	return choice, nil
 }
 
-// checkTaker refuses a caller who would receive a belonging, but cannot. keys has the member's API keys.
-func (x *removal) checkTaker(keys map[string]*item) error {
+// checkNewOwner refuses a caller who would receive a belonging, but cannot. keys has the member's API keys.
+func (x *removal) checkNewOwner(keys map[string]*item) error {
 	receives := func(it *item) bool {
 		if it.Seen {
 			return it.choice.Action == End || it.choice.NewToken

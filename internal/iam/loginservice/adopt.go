@@ -45,7 +45,7 @@ func Admit(ctx context.Context, r *Service, e *Endpoint, l httpauth.Login, v htt
 		notes = append([]string{errs.Message(err)}, notes...)
 	case err != nil && e.settings.Adopt:
 		r.core.Log.WarnContext(ctx, "cannot adopt a client", "client", e.Principal(l.Username).String(), "err", err)
-		notes = append([]string{errs.Message(obstacle("it could not be stored; its next login tries again"))}, notes...)
+		notes = append([]string{errs.Message(notAdoptedError("it could not be stored; its next login tries again"))}, notes...)
 	}
 	note := safetext.Ellipsis(strings.Join(notes, "; "), maxNote)
 	r.logins.add(e, Client{Name: l.Username, LastLogin: r.core.Now(), Note: note}, earlier, fingerprint)
@@ -64,20 +64,20 @@ func notesFor(l httpauth.Login, v httpauth.Verdict) []string {
 
 var errKnown = errors.New("the name was taken meanwhile")
 
-// obstacle returns the reason why a client is not adopted, for the owner.
-func obstacle(why string) error { return errs.E(errs.Conflict, "not adopted: %s", why) }
+// notAdoptedError returns the reason why a client is not adopted, for the owner.
+func notAdoptedError(why string) error { return errs.E(errs.Conflict, "not adopted: %s", why) }
 
 // checkAdoptable refuses a login that an MQTT user could not reproduce exactly.
 func checkAdoptable(ctx context.Context, from store.Viewer, org auth.OrgID, l httpauth.Login, v httpauth.Verdict) error {
 	switch {
 	case !v.Expires.IsZero():
-		return obstacle("the answer has expire_at, and an adopted password would never expire")
+		return notAdoptedError("the answer has expire_at, and an adopted password would never expire")
 	case l.Password.Reveal() == "" || jwt.Peek(l.Password.Reveal()) != nil:
-		return obstacle("its password is empty or a JWT")
+		return notAdoptedError("its password is empty or a JWT")
 	case len(v.Notes) > 0:
-		return obstacle("its acl cannot be kept as it is")
+		return notAdoptedError("its acl cannot be kept as it is")
 	case len(v.ACL.Rules()) > records.MaxRules:
-		return obstacle(fmt.Sprintf("its acl makes more than the %d rules that a user may have", records.MaxRules))
+		return notAdoptedError(fmt.Sprintf("its acl makes more than the %d rules that a user may have", records.MaxRules))
 	case !v.ACL.UsesClientID():
 		return nil
 	}
@@ -88,7 +88,7 @@ func checkAdoptable(ctx context.Context, from store.Viewer, org auth.OrgID, l ht
 		return errs.While("read the rule for client ids", err)
 	}
 	if !usable {
-		return obstacle("its acl uses ${clientid}, which must be its own user name unless the organisation accepts any client id")
+		return notAdoptedError("its acl uses ${clientid}, which must be its own user name unless the organisation accepts any client id")
 	}
 	return nil
 }
@@ -103,7 +103,7 @@ func (r *Service) adopt(ctx context.Context, e *Endpoint, l httpauth.Login, v ht
 		return fmt.Errorf("look at its session: %w", err)
 	}
 	if queued { // a user cannot take over the session of another principal
-		return obstacle("messages were waiting in its session, or another client id of its name has a session and is offline; its next login tries again")
+		return notAdoptedError("messages were waiting in its session, or another client id of its name has a session and is offline; its next login tries again")
 	}
 	user := records.User{Org: e.org, Name: l.Username, Rules: v.ACL.Rules()}
 	fresh, err := users.KeepPassword(r.users, user.Principal(), l.Password)

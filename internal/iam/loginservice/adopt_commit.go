@@ -40,7 +40,7 @@ func (r *Service) commitAdoption(ctx context.Context, a *adoption) error {
 		r.commitBatch(ctx, g.batchWith(a))
 		<-g.adopting
 	case <-time.After(adoptionWait):
-		return obstacle("too many clients were being adopted; its next login tries again")
+		return notAdoptedError("too many clients were being adopted; its next login tries again")
 	}
 	<-a.done
 	return a.err
@@ -109,7 +109,7 @@ func (e *Endpoint) recordAdoption(ctx context.Context, tx *store.Tx, user string
 	const q = `UPDATE login_service SET adopted = adopted + 1 WHERE org = $1 AND uid = $2 AND version = $3
 		AND NOT EXISTS (SELECT 1 FROM lockout WHERE org = $1 AND target = $4 AND (expires_at = 0 OR expires_at > $5))`
 	res, err := tx.ExecContext(ctx, q, e.org, e.uid, e.version, "external:"+e.Principal(user).ID, now.UnixMicro())
-	if err := store.Found(res, err, obstacle("it was locked, or the service was changed, during its login")); err != nil {
+	if err := store.Found(res, err, notAdoptedError("it was locked, or the service was changed, during its login")); err != nil {
 		return err
 	}
 	return store.Exec(ctx, tx, deleteClient, e.org, user)

@@ -46,7 +46,7 @@ func TestAdoption(t *testing.T) {
 
 	f.NewType(t, plant, "pump", records.ClassDevice)
 	behind := records.Device{Type: "pump", ID: "behind", Maker: records.External(plant, "fleet", "any")}
-	require.OK(t, f.Devices.RegisterSighted(t.Context(), plant, []records.Device{behind}))
+	require.OK(t, f.Devices.RegisterDiscovered(t.Context(), plant, []records.Device{behind}))
 	require.OK(t, f.Logins.Delete(t.Context(), f.Admin, plant, "fleet"))
 	f.publishes(f.SignsIn(t, as("any"), "user:plant1:any"), "site/any/x own/any !site/any/keys !other")
 	f.SignsIn(t, iamtest.NameLogin("any", "wrong"), "")

@@ -75,7 +75,7 @@ func TestPermissions(t *testing.T) {
 func TestPendingLoginGoesWithItsDevice(t *testing.T) {
 	f := newFleet(t)
 	f.NewType(t, plant, "pump", records.ClassDevice)
-	require.OK(t, f.Devices.RegisterSighted(t.Context(), plant, []records.Device{{Type: "pump", ID: "a"}}))
+	require.OK(t, f.Devices.RegisterDiscovered(t.Context(), plant, []records.Device{{Type: "pump", ID: "a"}}))
 	f.logsIn("a")
 	require.OK(t, f.Devices.DeleteDevice(t.Context(), f.Admin, plant, "pump", "a"))
 	if n := f.status().Dependent; n != 0 {

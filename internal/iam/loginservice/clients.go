@@ -60,7 +60,7 @@ func (r *Service) Clients(ctx context.Context, a iam.Actor, org auth.OrgID, name
 	if _, err := r.named(ctx, org, name); err != nil {
 		return nil, "", err
 	}
-	r.catchUp(ctx)
+	r.flushLogins(ctx)
 	const q = `SELECT c.name, c.login_at, c.note` + fromDependent + ` AND c.name > $2 ORDER BY c.name LIMIT $3`
 	all, err := iam.List[Client](ctx, r.core, q, org, key[0], size+1)
 	if err != nil {
@@ -176,8 +176,8 @@ func (r *Service) storeLogins(ctx context.Context) error {
 	return nil
 }
 
-// catchUp stores the pending logins before they are shown, or warns the reader that some are missing.
-func (r *Service) catchUp(ctx context.Context) {
+// flushLogins stores the pending logins before they are shown, or warns the reader that some are missing.
+func (r *Service) flushLogins(ctx context.Context) {
 	if err := r.storeLogins(ctx); err != nil {
 		warning.From(ctx).Add("The latest logins could not be stored, so more clients may depend on the login service than are shown.")
 	}

@@ -79,7 +79,7 @@ func TestKnownNamesAreNeverSent(t *testing.T) {
 	f.NewType(t, plant, "pump", records.ClassDevice)
 	f.NewDevice(t, records.Device{Org: plant, Type: "pump", ID: "made"})
 	seen := records.Device{Org: plant, Type: "pump", ID: "seen"}
-	require.OK(t, f.Devices.RegisterSighted(ctx, plant, []records.Device{seen}))
+	require.OK(t, f.Devices.RegisterDiscovered(ctx, plant, []records.Device{seen}))
 	f.logsIn("seen")
 	before := f.logsIn("ann")
 	f.called(2)

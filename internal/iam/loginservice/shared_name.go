@@ -57,9 +57,9 @@ func (h loginHistory) followedBy(fingerprint string) loginHistory {
 func (h loginHistory) check() error {
 	switch h.differs {
 	case differInPasswords:
-		return obstacle("it has logged in with several passwords, and a user has only one; give each client its own name, or create this user yourself")
+		return notAdoptedError("it has logged in with several passwords, and a user has only one; give each client its own name, or create this user yourself")
 	case differInRights:
-		return obstacle("its client ids have got different rights; give each client its own name, or create this user yourself")
+		return notAdoptedError("its client ids have got different rights; give each client its own name, or create this user yourself")
 	}
 	return nil
 }
@@ -120,7 +120,7 @@ func (r *Service) checkAlone(e *Endpoint, l httpauth.Login) error {
 	r.running.mu.Lock()
 	defer r.running.mu.Unlock()
 	if slices.ContainsFunc(r.running.byName[clientKey{e.org, l.Username}], func(other string) bool { return other != own }) {
-		return obstacle("it was logging in with several passwords at once; if the service accepts only one, its next login adopts it")
+		return notAdoptedError("it was logging in with several passwords at once; if the service accepts only one, its next login adopts it")
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ func (r *Service) List(ctx context.Context, a iam.Actor, org auth.OrgID) ([]Stat
 	if p := r.gateOf(org).problem.Load(); p != nil && p.revision == e.revision() {
 		s.Problem = p.text
 	}
-	r.catchUp(ctx)
+	r.flushLogins(ctx)
 	err = r.core.View(ctx, func(tx *store.Tx) error {
 		const q = `SELECT COUNT(*), COUNT(NULLIF(c.note, '')), COALESCE(MAX(c.login_at), 0),
 			COALESCE((SELECT adopted FROM login_service WHERE org = $1), 0)` + fromDependent

@@ -73,7 +73,7 @@ func (r *Service) AddAdministrator(ctx context.Context, a iam.Actor, who, name s
 			return iam.Effect{}, err
 		}
 		e := iam.Effect{Action: "administrator.add", Target: added.ID, Detail: map[string]any{"new_account": isNew}}
-		return e, r.tellAdministrators(ctx, tx, "An administrator was added to the server")
+		return e, r.mailAdministrators(ctx, tx, "An administrator was added to the server")
 	})
 	if err != nil {
 		return Administrator{}, err
@@ -163,7 +163,7 @@ func (r *Service) RemoveAdministrator(ctx context.Context, a iam.Actor, who stri
 		if err := r.keepAdministrator(ctx, tx, p.ID); err != nil {
 			return e, err
 		}
-		if err := r.tellAdministrators(ctx, tx, "An administrator was removed from the server"); err != nil {
+		if err := r.mailAdministrators(ctx, tx, "An administrator was removed from the server"); err != nil {
 			return e, err
 		}
 		for _, q := range []string{`UPDATE person SET admin = FALSE WHERE id = $1`, `DELETE FROM sign_in_code WHERE person = $1`} {
@@ -193,8 +193,8 @@ func (r *Service) keepAdministrator(ctx context.Context, tx *store.Tx, leaving s
 	return errs.E(errs.Conflict, "this is the server's last administrator who can sign in; first add another with keepmq server admin add")
 }
 
-// tellAdministrators sends each administrator an e-mail, so that no change among them goes unnoticed.
-func (r *Service) tellAdministrators(ctx context.Context, tx *store.Tx, subject string) error {
+// mailAdministrators sends each administrator an e-mail, so that no change among them goes unnoticed.
+func (r *Service) mailAdministrators(ctx context.Context, tx *store.Tx, subject string) error {
 	if !r.core.Post.Ready() {
 		return nil
 	}

@@ -45,7 +45,7 @@ func (r *Service) AppointOwner(
 		if m, err = r.makeOwner(ctx, tx, org, person, &e); err != nil {
 			return e, err
 		}
-		if err := r.tellOfOwner(ctx, tx, o, m); err != nil {
+		if err := r.mailNewOwnerNotice(ctx, tx, o, m); err != nil {
 			return e, err
 		}
 		if err := announce(tx, m); err != nil {
@@ -122,8 +122,8 @@ func (r *Service) makeOwner(ctx context.Context, tx *store.Tx, org auth.OrgID, p
 	return records.ReadMember(ctx, tx, org, person)
 }
 
-// tellOfOwner mails the members of o that the server's administrator has appointed an owner.
-func (r *Service) tellOfOwner(ctx context.Context, tx *store.Tx, o records.Org, owner records.Member) error {
+// mailNewOwnerNotice mails the members of o that the server's administrator has appointed an owner.
+func (r *Service) mailNewOwnerNotice(ctx context.Context, tx *store.Tx, o records.Org, owner records.Member) error {
 	if !r.core.Post.Ready() {
 		return nil
 	}

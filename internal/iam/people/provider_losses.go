@@ -25,8 +25,8 @@ const (
 	LosesReturn     = "return"     // the same, and they are kept out, since a new account would lack their restrictions
 )
 
-// namedThings is how many of one member's things a Loss names. It counts the rest.
-const namedThings = 20
+// maxNamedBelongings is how many of one member's things a Loss names. It counts the rest.
+const maxNamedBelongings = 20
 
 // A Loss is the access that one member loses through a change of their sign-in provider.
 type Loss struct {
@@ -310,10 +310,10 @@ func (r *Service) describe(ctx context.Context, tx *store.Tx, a iam.Actor, h rba
 				running = append(running, b)
 			}
 		}
-		if loss.Things, err = access.NameBelongings(ctx, tx, a, h, org, m.Person, running, namedThings); err != nil {
+		if loss.Things, err = access.NameBelongings(ctx, tx, a, h, org, m.Person, running, maxNamedBelongings); err != nil {
 			return nil, err
 		}
-		if loss.KnownTokens, err = access.NameBelongings(ctx, tx, a, h, org, m.Person, seen, namedThings); err != nil {
+		if loss.KnownTokens, err = access.NameBelongings(ctx, tx, a, h, org, m.Person, seen, maxNamedBelongings); err != nil {
 			return nil, err
 		}
 		if !rbac.AllowForAll(h).Has(rbac.MemberRead) {

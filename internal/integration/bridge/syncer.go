@@ -83,7 +83,7 @@ func (s *syncer) sync(ctx context.Context) (Comparison, error) {
 		s.count()
 		return s.result, at(there, errListCut)
 	}
-	s.lookBeyondRoutes(ctx)
+	s.findUnbridgedTopics(ctx)
 	s.count()
 	return s.result, ctx.Err()
 }
@@ -121,9 +121,9 @@ func (s *syncer) add(name string, entry *listedMessage) {
 	}
 }
 
-// lookBeyondRoutes finds out which topics a bridge for # misses: those that start with $, and those that its
+// findUnbridgedTopics finds out which topics a bridge for # misses: those that start with $, and those that its
 // user may not read. MQTT cannot list either, and the broker may refuse both questions.
-func (s *syncer) lookBeyondRoutes(ctx context.Context) {
+func (s *syncer) findUnbridgedTopics(ctx context.Context) {
 	if !slices.ContainsFunc(s.in.routes, func(r route) bool { return r.filter.String() == "#" }) {
 		return
 	}

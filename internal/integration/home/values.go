@@ -13,9 +13,9 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// ownersLife is how long the owners of a home's roots are cached. Admitted metadata invalidate the cache at once,
+// ownersTTL is how long the owners of a home's roots are cached. Admitted metadata invalidate the cache at once,
 // so it only bounds how long a restore or another leader's changes go unnoticed.
-const ownersLife = 10 * time.Second
+const ownersTTL = 10 * time.Second
 
 // rootOwners caches whose devices have which roots, so that a value needs no read.
 type rootOwners struct {
@@ -55,7 +55,7 @@ func (k *Keeper) ownersOf(ctx context.Context, org auth.OrgID, prefix string) (m
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	if cached.prefix == prefix && time.Since(cached.read) < ownersLife {
+	if cached.prefix == prefix && time.Since(cached.read) < ownersTTL {
 		return cached.byRoot, nil
 	}
 	filter, err := topic.ParseFilter(prefix + "device/+")

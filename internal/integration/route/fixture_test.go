@@ -152,7 +152,7 @@ func (f *fixture) raise(_ context.Context, a alert.Alert) error {
 // alerted checks that an alert is raised by the time that some minutes have passed.
 func (f *fixture) alerted(rule string) {
 	f.t.Helper()
-	f.cfg.Runner.Tend(f.t.Context(), time.Now().Add(2*time.Minute))
+	f.cfg.Runner.Maintain(f.t.Context(), time.Now().Add(2*time.Minute))
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !slices.Contains(f.alerts, rule) {

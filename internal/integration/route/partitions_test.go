@@ -150,7 +150,7 @@ func fewConnections(db table) {
 	}
 	db.await("out", func(s delivery.Status) bool {
 		if s.State == delivery.Retrying {
-			db.cfg.Runner.Tend(db.t.Context(), time.Now())
+			db.cfg.Runner.Maintain(db.t.Context(), time.Now())
 		}
 		return s.Delivered == 4
 	})

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// rightsReuse is how long a route caches its owner's rights while no change is audited. Reading them costs
+// rightsTTL is how long a route caches its owner's rights while no change is audited. Reading them costs
 // more than a small batch. Rights that expire without a change therefore last this much longer.
-const rightsReuse = 500 * time.Millisecond
+const rightsTTL = 500 * time.Millisecond
 
 // A rightsCache has the last rights of one route's owner.
 type rightsCache struct {
@@ -36,7 +36,7 @@ func (c *rightsCache) get(ctx context.Context) (*rights, error) {
 	last := c.cached
 	c.mu.Unlock()
 	next := cachedRights{changes: c.changes(), at: time.Now()}
-	if last.rights != nil && last.changes == next.changes && next.at.Sub(last.at) < rightsReuse {
+	if last.rights != nil && last.changes == next.changes && next.at.Sub(last.at) < rightsTTL {
 		return last.rights, nil
 	}
 	var err error

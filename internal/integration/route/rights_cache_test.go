@@ -28,7 +28,7 @@ func TestRightsAreReadAgainAfterAChange(t *testing.T) {
 			}
 		}
 		expect("at first", 1)
-		time.Sleep(rightsReuse - time.Millisecond)
+		time.Sleep(rightsTTL - time.Millisecond)
 		expect("without a change", 1)
 		time.Sleep(time.Millisecond)
 		expect("when they are old", 2)

@@ -66,8 +66,8 @@ func (p payload) alarmTitle() string {
 	if p.isLateCount() {
 		return n.Rule + ", " + n.counted()
 	}
-	if n.Count > 0 && p.othersStand() > 0 {
-		return fmt.Sprintf("%s, %d still in alarm, %d over", n.Rule, p.othersStand(), n.Count)
+	if n.Count > 0 && p.otherUnclearedCount() > 0 {
+		return fmt.Sprintf("%s, %d still in alarm, %d over", n.Rule, p.otherUnclearedCount(), n.Count)
 	}
 	if tally := n.shown.tally; n.Count > 0 && p.Type != typeResolved && tally != nil && tally.Standing < n.Count {
 		return fmt.Sprintf("%s, %d of %s not ended", n.Rule, tally.Standing, n.counted())
@@ -98,8 +98,8 @@ func (p payload) isOutdated() bool {
 	return x.delayed && !x.cleared.IsZero()
 }
 
-// othersStand returns, for the end of a count, how many other alarms of the rule the recipient was notified of that have not cleared.
-func (p payload) othersStand() int64 {
+// otherUnclearedCount returns, for the end of a count, how many other alarms of the rule the recipient was notified of that have not cleared.
+func (p payload) otherUnclearedCount() int64 {
 	if tally := p.Data.Alarm.shown.tally; tally != nil && p.Type == typeResolved {
 		return tally.Others
 	}
@@ -122,8 +122,8 @@ func (p payload) updates() (all []string) {
 		all = append(all, "This message is late: the device is in alarm again.")
 	case opens && x.tally != nil && x.tally.Standing < n.Count:
 		all = append(all, fmt.Sprintf("By now, %d of them have ended, and %d have not.", n.Count-x.tally.Standing, x.tally.Standing))
-	case p.othersStand() > 0:
-		all = append(all, fmt.Sprintf("Other alarms of this rule have not ended: %d.", p.othersStand()))
+	case p.otherUnclearedCount() > 0:
+		all = append(all, fmt.Sprintf("Other alarms of this rule have not ended: %d.", p.otherUnclearedCount()))
 	}
 	if len(x.earlier) == 0 {
 		return all
@@ -158,7 +158,7 @@ func (p payload) headline() (subject, title, news string) {
 	switch {
 	case p.isLateCount():
 		return "KeepMQ alarm raised and cleared: ", "Raised and cleared: ", ""
-	case p.othersStand() > 0:
+	case p.otherUnclearedCount() > 0:
 		return "KeepMQ alarm: ", "Alarm: ", ""
 	case n.shown.unheard && n.isPast():
 		return "KeepMQ alarm raised and cleared: ", "Raised and cleared: ", "Readings that arrived late show an alarm that has already cleared"
@@ -277,7 +277,7 @@ func (p payload) alarmChat() chat.Message {
 	if p.isOutdated() {
 		m.Title += " (outdated)"
 	}
-	if p.Type == typeResolved && p.othersStand() == 0 {
+	if p.Type == typeResolved && p.otherUnclearedCount() == 0 {
 		m.Tone = chat.Good
 	}
 	var text []string

@@ -24,15 +24,15 @@ type withdrawal string
 
 func (w withdrawal) Error() string { return string(w) }
 
-// An unusable is a withdrawal because of a problem with the contact. The problem may be temporary.
-type unusable string
+// An unusableError is a withdrawal because of a problem with the contact. The problem may be temporary.
+type unusableError string
 
-func (u unusable) Error() string { return string(u) }
+func (u unusableError) Error() string { return string(u) }
 
-// A behind is an error that says that a message must wait for the delivery with this ID.
-type behind string
+// A waitError is an error that says that a message must wait for the delivery with this ID.
+type waitError string
 
-func (behind) Error() string { return "it waits for an earlier message about the same" }
+func (waitError) Error() string { return "it waits for an earlier message about the same" }
 
 // An outcome is the result of an attempt, apart from its error.
 type outcome struct {
@@ -61,10 +61,10 @@ func (s *Service) attempt(ctx context.Context, org auth.OrgID, id string) outbox
 	begun, clock := s.Now(), time.Now()
 	var o outcome
 	err = s.send(ctx, d, &o)
-	if earlier, waits := errors.AsType[behind](err); waits {
+	if earlier, waits := errors.AsType[waitError](err); waits {
 		return s.wait(ctx, d, earlier)
 	}
-	if errors.As(err, new(withdrawal)) || errors.As(err, new(unusable)) {
+	if errors.As(err, new(withdrawal)) || errors.As(err, new(unusableError)) {
 		return s.withdraw(ctx, d, err)
 	}
 	made := Attempt{Made: begun, Took: time.Since(clock), Status: o.answer.Status}
@@ -110,7 +110,7 @@ func (o outcome) isCostlyToRepeat(d Delivery, err error) bool {
 }
 
 // wait puts d behind an earlier delivery. That does not count as an attempt.
-func (s *Service) wait(ctx context.Context, d Delivery, earlier behind) outbox.Result {
+func (s *Service) wait(ctx context.Context, d Delivery, earlier waitError) outbox.Result {
 	record := func(tx *store.Tx, _ string) error {
 		const due = `SELECT next_at FROM alert_delivery WHERE org = $1 AND id = $2 AND state = 'waiting'`
 		times, err := store.Column[int64](ctx, tx, due, d.Org, string(earlier))
@@ -139,7 +139,7 @@ func (s *Service) withdraw(ctx context.Context, d Delivery, reason error) outbox
 		if err := store.Exec(ctx, tx, `UPDATE alert_delivery SET state = 'withdrawn' WHERE org = $1 AND id = $2`, d.Org, d.ID); err != nil {
 			return err
 		}
-		if errors.As(reason, new(unusable)) && d.correctsState() {
+		if errors.As(reason, new(unusableError)) && d.correctsState() {
 			if err := markEnded(ctx, tx, d, resendWhenUsable); err != nil {
 				return err
 			}

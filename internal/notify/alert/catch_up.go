@@ -78,7 +78,7 @@ func (s *Service) readThread(ctx context.Context, own pending, all bool) ([]pend
 
 // isDelayed reports whether x has failed before, or whether x or its readings had to wait for something else.
 func (s *Service) isDelayed(x pending) bool {
-	failed := x.Error != "" && x.Error != behind("").Error()
+	failed := x.Error != "" && x.Error != waitError("").Error()
 	return failed || x.Data.Alarm.isPast() || s.Now().Sub(x.Created) >= delayedAfter
 }
 
@@ -133,20 +133,20 @@ func (s *Service) checkTurn(ctx context.Context, own, earlier pending) error {
 	if len(last) > 0 && slices.Contains(refusals, last[0]) {
 		return nil
 	}
-	return behind(earlier.ID)
+	return waitError(earlier.ID)
 }
 
-// A knowledge says whether a destination has heard that an alarm or a condition began.
-type knowledge int
+// A notifiedState says whether a destination has heard that an alarm or a condition began.
+type notifiedState int
 
 const (
-	unheard    knowledge = iota
-	maybeHeard           // a message has failed, or all are forgotten
+	unheard    notifiedState = iota
+	maybeHeard               // a message has failed, or all are forgotten
 	heard
 )
 
-// knowledgeOf says whether r's present destination has received an opening message on the same subject as d.
-func (s *Service) knowledgeOf(ctx context.Context, d Delivery, r *Recipient) (knowledge, error) {
+// notifiedStateOf says whether r's present destination has received an opening message on the same subject as d.
+func (s *Service) notifiedStateOf(ctx context.Context, d Delivery, r *Recipient) (notifiedState, error) {
 	const q = `SELECT ` + deliveryColumns + ` FROM alert_delivery WHERE org = $1 AND alert = $2 AND alarm = $3 AND contact = $4 AND follow_up = FALSE`
 	openings, err := sealed.List(ctx, s.DB, (*Delivery).scan, q, d.Org, d.Alert, d.alarm, d.Contact)
 	if len(openings) == 0 {
@@ -180,7 +180,7 @@ func (s *Service) checkStillWanted(ctx context.Context, own pending, r *Recipien
 	if !own.FollowUp && !lateAlarm {
 		return nil
 	}
-	known, err := s.knowledgeOf(ctx, own.Delivery, r)
+	known, err := s.notifiedStateOf(ctx, own.Delivery, r)
 	if err != nil {
 		return err
 	}
@@ -211,7 +211,7 @@ func (s *Service) foldCounts(ctx context.Context, thread []pending, r *Recipient
 		n.Escalated = slices.ContainsFunc(thread, func(x pending) bool { return x.Data.Alarm.Escalated })
 		return last.payload, nil
 	}
-	known, err := s.knowledgeOf(ctx, last.Delivery, r)
+	known, err := s.notifiedStateOf(ctx, last.Delivery, r)
 	if err != nil {
 		return payload{}, err
 	}
@@ -228,7 +228,7 @@ func (d Delivery) wasCapped() bool { return d.Error == errs.Message(errCapped) }
 // An episode is one alarm of a thread.
 type episode struct {
 	CurrentAlarm
-	known          knowledge
+	known          notifiedState
 	opening, ended *pending // the last of each that waits, if any
 }
 
@@ -247,7 +247,7 @@ func (s *Service) episodes(ctx context.Context, thread []pending, r *Recipient) 
 			if e.CurrentAlarm, err = s.Alarms.Current(ctx, x.Org, x.Data.Alarm.ID); err != nil {
 				return nil, err
 			}
-			if e.known, err = s.knowledgeOf(ctx, x.Delivery, r); err != nil {
+			if e.known, err = s.notifiedStateOf(ctx, x.Delivery, r); err != nil {
 				return nil, err
 			}
 			place = len(all)

@@ -46,7 +46,7 @@ func (s *Service) checkMemberships(ctx context.Context) error {
 		a := membershipAlert(m, now)
 		holding[condition{a.Org, a.Rule, a.Subject}] = true
 		holding[condition{a.Org, endingRule, a.Subject}] = true // a warning that has come true gets no all-clear
-		told, err := s.hasTold(ctx, a, m.Provided && a.Rule == endingRule)
+		told, err := s.alreadyAlerted(ctx, a, m.Provided && a.Rule == endingRule)
 		if err != nil {
 			failed = err // the others are still checked
 			continue
@@ -61,8 +61,8 @@ func (s *Service) checkMemberships(ctx context.Context) error {
 	return errors.Join(failed, s.Recheck(ctx, holds, endingRule, lapsedRule))
 }
 
-// hasTold reports whether the given alert is unnecessary because of the latest alert with the same rule and subject.
-func (s *Service) hasTold(ctx context.Context, a Alert, recurs bool) (bool, error) {
+// alreadyAlerted reports whether the given alert is unnecessary because of the latest alert with the same rule and subject.
+func (s *Service) alreadyAlerted(ctx context.Context, a Alert, recurs bool) (bool, error) {
 	ctx = store.ForOrg(ctx, string(a.Org))
 	latest, err := store.Read(ctx, s.DB, func(tx *store.Tx) ([]Alert, error) {
 		const q = `SELECT ` + alertColumns + ` FROM alert WHERE ` + sameAlerts + ` ORDER BY id DESC LIMIT 1`

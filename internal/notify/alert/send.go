@@ -37,7 +37,7 @@ func (s *Service) send(ctx context.Context, d Delivery, o *outcome) error {
 	case r.Disabled && r.Origin == FromWebhooks:
 		return errWebhookDisabled
 	case r.Problem != "":
-		return unusable(r.Problem)
+		return unusableError(r.Problem)
 	case d.IsReport():
 		return s.sendReport(ctx, d, r)
 	case d.Kind == kindDigest:

@@ -44,7 +44,7 @@ func (s *Service) openRing(ctx context.Context, src *Source, state store.DB) (*k
 	})
 	defer clear(text)
 	if err != nil {
-		return nil, essential("its master key is lost", err)
+		return nil, fatalDamage("its master key is lost", err)
 	}
 	master, err := keyring.ImportMaster(text)
 	if err != nil {

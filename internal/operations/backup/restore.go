@@ -18,11 +18,11 @@ import (
 // WriteFiles restores the plain files, among them the master key, into an empty data folder.
 func (src *Source) WriteFiles(ctx context.Context, dir string) error {
 	err := writeFiles(dir, src.parts[archive.Installation].Stream(ctx, streamFiles))
-	return essential("the master key may be lost, and nothing can be read without it", err)
+	return fatalDamage("the master key may be lost, and nothing can be read without it", err)
 }
 
-// essential explains why a restore stops at damage that it cannot work around.
-func essential(reason string, err error) error {
+// fatalDamage explains why a restore stops at damage that it cannot work around.
+func fatalDamage(reason string, err error) error {
 	if archive.IsLost(err) {
 		return fmt.Errorf("this backup cannot be restored: %s: %w", reason, err)
 	}
@@ -68,7 +68,7 @@ func (src *Source) load(ctx context.Context, db *sqlite.DB, schema dump.Schema) 
 		case !archive.IsLost(err):
 			return err
 		case current == archive.Installation:
-			return essential("the server's own "+unsafeInPart, err)
+			return fatalDamage("the server's own "+unsafeInPart, err)
 		}
 		src.leaveOut(current, "its "+unsafeInPart)
 	}
@@ -78,11 +78,11 @@ func (src *Source) load(ctx context.Context, db *sqlite.DB, schema dump.Schema) 
 func (src *Source) loadSingle(ctx context.Context, db *sqlite.DB, schema dump.Schema) error {
 	batches := dump.Batches{Size: 10 * restoreBatch, Update: db.Update}
 	if err := batches.Insert(ctx, schema, src.parts[archive.Installation].Stream(ctx, streamState)); err != nil {
-		return essential("the server's own "+unsafeInPart, err)
+		return fatalDamage("the server's own "+unsafeInPart, err)
 	}
 	org := string(src.Orgs()[0])
 	if err := batches.Insert(ctx, schema, src.parts[org].Stream(ctx, streamState)); err != nil {
-		return essential("organisation "+org+": its "+unsafeInPart, err)
+		return fatalDamage("organisation "+org+": its "+unsafeInPart, err)
 	}
 	return db.View(ctx, func(tx *store.Tx) error { return src.checkCounts(ctx, tx, schema) })
 }

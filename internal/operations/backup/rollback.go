@@ -78,7 +78,7 @@ func (s *Service) FindRollback(ctx context.Context) (*Rollback, error) {
 	witnesses := make(chan string, len(set.Targets))
 	for _, t := range set.Targets {
 		known = append(known, t.Added, t.Last())
-		go func() { witnesses <- s.rollbackWitness(ctx, t) }() // not awaited, because a dead network mount blocks for good
+		go func() { witnesses <- s.placeWithRollback(ctx, t) }() // not awaited, because a dead network mount blocks for good
 	}
 	for range set.Targets {
 		select {
@@ -92,8 +92,8 @@ func (s *Service) FindRollback(ctx context.Context) (*Rollback, error) {
 	return nil, nil
 }
 
-// rollbackWitness returns the address of a place if the place shows evidence of a rollback. Errors are left for the next backup to report.
-func (s *Service) rollbackWitness(ctx context.Context, t *target) string {
+// placeWithRollback returns the address of a place if the place shows evidence of a rollback. Errors are left for the next backup to report.
+func (s *Service) placeWithRollback(ctx context.Context, t *target) string {
 	p, err := s.OpenPlace(ctx, t.Access)
 	if err != nil {
 		return ""

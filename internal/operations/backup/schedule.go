@@ -16,7 +16,7 @@ const (
 	every       = 12 * time.Hour
 	backupLate  = 2*every + 2*time.Hour
 	drillLate   = 35 * 24 * time.Hour
-	lookEvery   = 10 * time.Second
+	checkEvery  = 10 * time.Second
 	retryAfter  = 15 * time.Minute
 	remindAfter = 24 * time.Hour
 
@@ -56,7 +56,7 @@ func (s *Service) Run(ctx context.Context) {
 	_ = os.RemoveAll(s.scratch()) // left by a crash; if it stays, its next use says so
 	s.reportInterrupted(ctx)
 	failed := map[string]time.Time{}
-	look := func(ctx context.Context) error {
+	runDue := func(ctx context.Context) error {
 		err := s.each(ctx, func(set *settings, t *target) (err error) {
 			due := time.Since(t.Last()) >= every
 			if (due || len(t.Pending) > 0) && time.Since(failed[t.Address]) > retryAfter {
@@ -79,8 +79,8 @@ func (s *Service) Run(ctx context.Context) {
 		return err
 	}
 	background.Run(ctx, s.Log,
-		background.Job{Do: look, AtStart: true, Every: lookEvery, Failure: "backup failed; will retry"},
-		background.Job{Do: s.resolveAlerts, Every: lookEvery, Failure: "cannot check whether alerts about backups have ended; retrying"},
+		background.Job{Do: runDue, AtStart: true, Every: checkEvery, Failure: "backup failed; will retry"},
+		background.Job{Do: s.resolveAlerts, Every: checkEvery, Failure: "cannot check whether alerts about backups have ended; retrying"},
 		background.Job{Do: s.doNext, Wake: s.wake})
 }
 

@@ -57,7 +57,7 @@ func (s *Service) takeSnapshot(ctx context.Context) (*snapshot, error) {
 			if !n.time.IsZero() {
 				return errors.New("the connection to the database was lost; try again")
 			}
-			orgs, err := s.fixMoment(ctx, tx, n)
+			orgs, err := s.snapshotStores(ctx, tx, n)
 			if err != nil {
 				return err
 			}
@@ -72,9 +72,9 @@ func (s *Service) takeSnapshot(ctx context.Context) (*snapshot, error) {
 	return n, nil
 }
 
-// fixMoment takes the snapshots of all stores, and describes the parts. It returns the
+// snapshotStores takes the snapshots of all stores, and describes the parts. It returns the
 // organisations in the order in which they are written, and last "" for the installation.
-func (s *Service) fixMoment(ctx context.Context, tx *store.Tx, n *snapshot) ([]string, error) {
+func (s *Service) snapshotStores(ctx context.Context, tx *store.Tx, n *snapshot) ([]string, error) {
 	n.time = time.Now().UTC().Truncate(time.Millisecond)
 	messages, resume, err := s.Engine.Snapshot()
 	if err != nil {

@@ -53,7 +53,7 @@ func Unlock(ctx context.Context, b archive.Backup, operator []age.Identity) (*So
 		case archive.IsLost(err) && name != archive.Installation:
 			lost = append(lost, auth.OrgID(name))
 		case err != nil:
-			return nil, essential("the key that opens the server's own data is lost", err)
+			return nil, fatalDamage("the key that opens the server's own data is lost", err)
 		default:
 			keys[name] = key.String()
 		}

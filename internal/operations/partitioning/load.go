@@ -15,8 +15,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// loadPatience is how long a page or command waits for a group's partitions.
-const loadPatience = 500 * time.Millisecond
+// loadTimeout is how long a page or command waits for a group's partitions.
+const loadTimeout = 500 * time.Millisecond
 
 // A key makes a partition hot if all of these are reached.
 const (
@@ -27,7 +27,7 @@ const (
 
 // Describe returns the partitions of all organisations that have several, in order. groups is 0 on a single server.
 func Describe(ctx context.Context, e engine.Partitions, groups int) []health.Partition {
-	ctx, cancel := context.WithTimeout(ctx, loadPatience)
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	loads, _ := e.Loads(ctx) // what is missing is shown as unreachable
 	return describe(loads, groups)

@@ -25,8 +25,8 @@ import (
 )
 
 const (
-	// applyPatience is how long a request waits for its change. The change continues afterwards.
-	applyPatience = 10 * time.Second
+	// applyTimeout is how long a request waits for its change. The change continues afterwards.
+	applyTimeout = 10 * time.Second
 
 	// The pause is estimated from these; docs/design/partitions.md has the measurement.
 	basePause      = 2 * time.Second
@@ -120,7 +120,7 @@ func (s *Service) Start() { s.supervisor.Wake() }
 
 // Apply is Start, and waits a few seconds for the changes.
 func (s *Service) Apply(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, applyPatience)
+	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	s.Start()
 	s.supervisor.Await(ctx)

@@ -221,16 +221,16 @@ func (s *Service) Incoming(w http.ResponseWriter, body io.Reader, check func() e
 		}
 		return check()
 	}
-	return &checked{r: patient{body, control}, check: mayContinue}
+	return &checked{r: deadlineReader{body, control}, check: mayContinue}
 }
 
-// patient gives each read its own deadline.
-type patient struct {
+// deadlineReader gives each read its own deadline.
+type deadlineReader struct {
 	r       io.Reader
 	control *http.ResponseController
 }
 
-func (p patient) Read(b []byte) (int, error) {
+func (p deadlineReader) Read(b []byte) (int, error) {
 	_ = p.control.SetReadDeadline(time.Now().Add(stall))
 	return p.r.Read(b)
 }

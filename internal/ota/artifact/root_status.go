@@ -111,16 +111,16 @@ func (s *Service) NoteTrustedRoot(ctx context.Context, org auth.OrgID, version i
 	}
 	var r RootStatus
 	var news bool
-	look := func(tx *store.Tx) (err error) {
+	readStatus := func(tx *store.Tx) (err error) {
 		r, err = s.rootStatus(ctx, tx, org)
 		news = min(version, r.Version+maxAhead) > max(r.Version, r.DeviceVersion)
 		return err
 	}
-	if err := s.view(ctx, org, look); err != nil || !news {
+	if err := s.view(ctx, org, readStatus); err != nil || !news {
 		return err
 	}
 	return s.update(ctx, org, func(tx *store.Tx) error {
-		if err := look(tx); err != nil || !news {
+		if err := readStatus(tx); err != nil || !news {
 			return err
 		}
 		r.DeviceVersion = min(version, r.Version+maxAhead)

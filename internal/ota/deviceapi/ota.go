@@ -44,8 +44,8 @@ type handler func(http.ResponseWriter, *http.Request, caller) error
 // New returns the handler for /ota/ and /hawkbit/.
 func New(c Config) http.Handler {
 	s, mux := server{c}, http.NewServeMux()
-	mux.Handle("GET /ota/{org}/files/{name}/{version}", s.anybody(s.file))
-	mux.Handle("GET /ota/{org}/tuf/{file}", s.anybody(s.metadata))
+	mux.Handle("GET /ota/{org}/files/{name}/{version}", s.anyCaller(s.file))
+	mux.Handle("GET /ota/{org}/tuf/{file}", s.anyCaller(s.metadata))
 	mux.Handle("GET /ota/{org}/update/{name}", s.device(s.update))
 	mux.Handle("GET /ota/{org}/update/{name}/file", s.device(s.updateFile))
 	mux.Handle("POST /ota/{org}/update/{name}", s.device(s.report))
@@ -68,8 +68,8 @@ func New(c Config) http.Handler {
 	return mux
 }
 
-// anybody serves an authenticated device, link or token.
-func (s server) anybody(h handler) http.HandlerFunc {
+// anyCaller serves an authenticated device, link or token.
+func (s server) anyCaller(h handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
@@ -99,7 +99,7 @@ func (s server) serve(w http.ResponseWriter, r *http.Request, h handler) error {
 
 // device serves only a device that shows its own credentials.
 func (s server) device(h handler) http.HandlerFunc {
-	return s.anybody(func(w http.ResponseWriter, r *http.Request, c caller) error {
+	return s.anyCaller(func(w http.ResponseWriter, r *http.Request, c caller) error {
 		if !c.itself {
 			return errs.E(errs.Denied, "this path needs a device's own token or certificate")
 		}

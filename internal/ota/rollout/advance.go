@@ -133,7 +133,7 @@ func (s *Service) advance(ctx context.Context, which Rollout) error {
 		if err != nil {
 			return nil, err
 		}
-		state, reason, err := s.trouble(ctx, tx, r, &counted)
+		state, reason, err := s.stopReason(ctx, tx, r, &counted)
 		enter := func(state, reason string) writer {
 			return func() error { return s.enter(ctx, tx, self, &r, state, reason) }
 		}
@@ -204,8 +204,8 @@ type failureCounts struct {
 	settled, byFirmware int
 }
 
-// trouble returns the state that a rollout must stop in, if any, and why.
-func (s *Service) trouble(ctx context.Context, tx *store.Tx, r Rollout, counted *failureCounts) (state, reason string, err error) {
+// stopReason returns the state that a rollout must stop in, if any, and why.
+func (s *Service) stopReason(ctx context.Context, tx *store.Tx, r Rollout, counted *failureCounts) (state, reason string, err error) {
 	if !r.delivers() {
 		return "", "", nil
 	}

@@ -78,9 +78,9 @@ func (r Rollout) saveBacklog(ctx context.Context, tx *store.Tx) error {
 	return store.Exec(ctx, tx, `UPDATE rollout SET backlog = $3 WHERE org = $1 AND id = $2`, r.org, r.ID, string(text))
 }
 
-// give applies an order to the first devices, and leaves the rest to the backlog, where it replaces any earlier order.
+// issueOrder applies an order to the first devices, and leaves the rest to the backlog, where it replaces any earlier order.
 // r is already in the state that the order leads to.
-func (s *Service) give(ctx context.Context, tx *store.Tx, r *Rollout, o order) error {
+func (s *Service) issueOrder(ctx context.Context, tx *store.Tx, r *Rollout, o order) error {
 	r.backlog.Order, r.backlog.After = o, records.DeviceName{}
 	if o != orderRetry && o != orderSkip {
 		r.backlog.Choice = nil
@@ -100,7 +100,7 @@ func (s *Service) continueOrder(ctx context.Context, tx *store.Tx, r *Rollout) e
 		names = names[:s.batch]
 		some.last = names[len(names)-1]
 	}
-	if err := s.carryOut(ctx, tx, *r, names); err != nil {
+	if err := s.applyOrder(ctx, tx, *r, names); err != nil {
 		return err
 	}
 	r.backlog.After = some.last
@@ -116,8 +116,8 @@ func (s *Service) continueOrder(ctx context.Context, tx *store.Tx, r *Rollout) e
 	return r.saveBacklog(ctx, tx)
 }
 
-// carryOut applies r's order to some of its devices.
-func (s *Service) carryOut(ctx context.Context, tx *store.Tx, r Rollout, names []records.DeviceName) error {
+// applyOrder applies r's order to some of its devices.
+func (s *Service) applyOrder(ctx context.Context, tx *store.Tx, r Rollout, names []records.DeviceName) error {
 	c := s.reconciler(tx, r.org, r.name)
 	c.rollouts[r.ID] = r // its new state may not be stored yet
 	for _, some := range listsOf(names) {
@@ -142,8 +142,8 @@ func (s *Service) carryOut(ctx context.Context, tx *store.Tx, r Rollout, names [
 	return nil
 }
 
-// workOff processes one batch of each rollout's backlog, and reports whether any made progress.
-func (s *Service) workOff(ctx context.Context) (progress bool, err error) {
+// processBacklogs processes one batch of each rollout's backlog, and reports whether any made progress.
+func (s *Service) processBacklogs(ctx context.Context) (progress bool, err error) {
 	all, err := store.Read(store.ForAll(ctx), s.DB, func(tx *store.Tx) ([]Rollout, error) {
 		return selectRollouts(ctx, tx, `backlog <> '' AND r.org IN (`+records.EnabledOrgs+`)`)
 	})
@@ -179,7 +179,7 @@ func (s *Service) orderMore(ctx context.Context, which Rollout) error {
 func (s *Service) runBacklogs(ctx context.Context) {
 	background.Run(ctx, s.Log, background.Job{
 		Do: func(ctx context.Context) error {
-			progress, err := s.workOff(ctx)
+			progress, err := s.processBacklogs(ctx)
 			if progress {
 				s.backlogDue.Notify()
 			}

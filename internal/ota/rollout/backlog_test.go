@@ -37,7 +37,7 @@ func (w *world) drain() {
 	for range 100 {
 		w.restart()
 		w.atOnce, w.batch = 3, 2
-		progress, err := w.workOff(w.t.Context())
+		progress, err := w.processBacklogs(w.t.Context())
 		require.OK(w.t, err)
 		if !progress {
 			return

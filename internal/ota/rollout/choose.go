@@ -22,8 +22,8 @@ type choice struct {
 	Actor iam.Actor          `json:"actor"` // who started or last resumed it, and must still have permission for that
 }
 
-// unattended returns the actor without its request and session, which may end while the work continues.
-func unattended(a iam.Actor) iam.Actor {
+// withoutSession returns the actor without its request and session, which may end while the work continues.
+func withoutSession(a iam.Actor) iam.Actor {
 	return iam.Actor{Principal: a.Principal, Verified: a.Verified, Provider: a.Provider, Within: a.Within, Unattended: true}
 }
 
@@ -145,7 +145,7 @@ func (s *Service) selectFirst(ctx context.Context, a iam.Actor, r *Rollout) (fir
 		return nil, err
 	}
 	var all []records.DeviceName
-	for at := (&choice{Actor: unattended(a)}); at != nil; {
+	for at := (&choice{Actor: withoutSession(a)}); at != nil; {
 		var names []records.DeviceName
 		names, at, err = s.selectNext(ctx, *r, *at)
 		if err != nil {

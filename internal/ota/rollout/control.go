@@ -84,16 +84,16 @@ func (s *Service) resume(ctx context.Context, tx *store.Tx, a iam.Actor, r *Roll
 	}
 	r.State, r.Reason = Running, ""
 	if r.backlog.Choice != nil {
-		r.backlog.Choice.Actor = unattended(a)
+		r.backlog.Choice.Actor = withoutSession(a)
 		if err := r.noteConditions(ctx, tx); err != nil {
 			return err
 		}
 	}
 	tx.OnCommit(func() { s.changes.OrgChanged(r.org) })
 	if skipFailed {
-		return s.give(ctx, tx, r, orderSkip)
+		return s.issueOrder(ctx, tx, r, orderSkip)
 	}
-	return s.give(ctx, tx, r, orderRetry)
+	return s.issueOrder(ctx, tx, r, orderRetry)
 }
 
 const heirReason = " is in charge of its devices again; cancel that too if they are to get no update"
@@ -104,7 +104,7 @@ func (s *Service) cancel(ctx context.Context, tx *store.Tx, r *Rollout) error {
 		r.Reason = ""
 	}
 	r.State, r.resumes = Cancelled, ""
-	if err := s.give(ctx, tx, r, orderCancel); err != nil {
+	if err := s.issueOrder(ctx, tx, r, orderCancel); err != nil {
 		return err
 	}
 	earlier, err := heir(ctx, tx, *r)
@@ -124,7 +124,7 @@ func (s *Service) takeBack(ctx context.Context, tx *store.Tx, r *Rollout) error 
 		r.Reason = ""
 	}
 	r.State, r.Reason, r.resumes = RollingBack, r.reasonWithoutStuck(), ""
-	return s.give(ctx, tx, r, o)
+	return s.issueOrder(ctx, tx, r, o)
 }
 
 // retry gives a failed device another attempt, or another soak if it has the version.

@@ -297,7 +297,7 @@ func (m *fleetModel) step() {
 func (m *fleetModel) check(pause time.Duration) {
 	for progress := true; progress; {
 		var err error
-		progress, err = m.workOff(m.t.Context())
+		progress, err = m.processBacklogs(m.t.Context())
 		require.OK(m.t, err)
 	}
 	require.OK(m.t, m.repeatChoices(m.t.Context(), false))

@@ -127,7 +127,7 @@ func (s *Service) Next(ctx context.Context, p Poll) (o Offer, err error) {
 			if cmp.Or(p.Name, a.in.name) != a.in.name || cmp.Or(a.in.Plan.Via, p.Via) != p.Via {
 				continue
 			}
-			a.hear(a.in, s.Now())
+			a.markAlive(a.in, s.Now())
 			err := s.offer(ctx, tx, p, a, all, &o)
 			if err != nil {
 				return err
@@ -153,8 +153,8 @@ func inTurn(all []assignment) []*assignment {
 	return append(first, overtaken...)
 }
 
-// hear records that a device is alive.
-func (t *Target) hear(r Rollout, now time.Time) {
+// markAlive records that a device is alive.
+func (t *Target) markAlive(r Rollout, now time.Time) {
 	switch since := now.Sub(t.Changed); {
 	case t.State == Watching && since >= r.terms.soak:
 		t.seen = true

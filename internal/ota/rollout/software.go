@@ -42,7 +42,7 @@ func (s *Service) SoftwareOf(ctx context.Context, a iam.Actor, org auth.OrgID, t
 // or not. It refuses names that are not artifacts, so that a device cannot fill the table.
 func (s *Service) Runs(ctx context.Context, device auth.Principal, name, version string) error {
 	return s.ifNeeded(ctx, device.Org, func(tx *store.Tx) (writer, error) {
-		return s.takeIn(ctx, tx, evidence{device: device, name: safetext.Printable(name, 100), version: version})
+		return s.recordEvidence(ctx, tx, evidence{device: device, name: safetext.Printable(name, 100), version: version})
 	})
 }
 
@@ -54,8 +54,8 @@ type evidence struct {
 	old           bool   // it was named before the rollouts that include the device began
 }
 
-// takeIn returns a function that stores e, or nil if e changes nothing. That is the usual case, so it needs only a few reads.
-func (s *Service) takeIn(ctx context.Context, tx *store.Tx, e evidence) (writer, error) {
+// recordEvidence returns a function that stores e, or nil if e changes nothing. That is the usual case, so it needs only a few reads.
+func (s *Service) recordEvidence(ctx context.Context, tx *store.Tx, e evidence) (writer, error) {
 	typ, id := e.device.TypeAndID()
 	org, d := e.device.Org, records.DeviceName{Type: typ, ID: id}
 	q := `SELECT COALESCE((SELECT version FROM device_software WHERE org = $1 AND type = $2 AND device = $3 AND name = $4), '')` +

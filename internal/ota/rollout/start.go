@@ -150,7 +150,7 @@ func (s *Service) deleteOldest(ctx context.Context, tx *store.Tx, org auth.OrgID
 		return err
 	}
 	for _, r := range oldest {
-		if err := s.give(ctx, tx, &r, orderDelete); err != nil {
+		if err := s.issueOrder(ctx, tx, &r, orderDelete); err != nil {
 			return err
 		}
 	}

@@ -39,7 +39,7 @@ func (s *Service) takeOver(ctx context.Context, tx *store.Tx, r *Rollout) error 
 	if err != nil || len(others) == 0 {
 		return err
 	}
-	return s.give(ctx, tx, r, orderSettle)
+	return s.issueOrder(ctx, tx, r, orderSettle)
 }
 
 // isEmptied reports whether later rollouts have taken all devices of r, whose counts are filled in. With Plan.Keep, more may come.

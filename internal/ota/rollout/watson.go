@@ -55,7 +55,7 @@ func (s *Service) FirmwareNamed(ctx context.Context, tx *store.Tx, d mgmt.Name, 
 	if err != nil || name == "" {
 		return err
 	}
-	write, err := s.takeIn(ctx, tx, evidence{device: device, name: name, version: version, via: Watson})
+	write, err := s.recordEvidence(ctx, tx, evidence{device: device, name: name, version: version, via: Watson})
 	if write == nil {
 		return err
 	}
@@ -230,7 +230,7 @@ func (s *Service) withNamedVersion(ctx context.Context, tx *store.Tx, r Rollout,
 		return m.Target, err
 	}
 	device := auth.Principal{Org: r.org, Kind: auth.Device, ID: m.name()}
-	write, err := s.takeIn(ctx, tx, evidence{device: device, name: r.name, version: m.named, via: Watson, old: true})
+	write, err := s.recordEvidence(ctx, tx, evidence{device: device, name: r.name, version: m.named, via: Watson, old: true})
 	if write == nil {
 		return m.Target, err
 	}

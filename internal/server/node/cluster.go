@@ -36,12 +36,12 @@ import (
 
 // The services that the leaders of groups offer to other nodes.
 const (
-	serviceFront    = "front" // control group
-	serviceHTTPS    = "https"
-	serviceWelcome  = "welcome"
-	serviceEngine   = "engine" // message groups
-	serviceSessions = "sessions"
-	serviceClients  = "clients" // for nodes of cluster.versionRelay
+	serviceFront     = "front" // control group
+	serviceHTTPS     = "https"
+	serviceStartInfo = "welcome"
+	serviceEngine    = "engine" // message groups
+	serviceSessions  = "sessions"
+	serviceClients   = "clients" // for nodes of cluster.versionRelay
 )
 
 // groupCache is the block cache of one message group, in bytes. Pebble counts its memtables against it, which take half.
@@ -134,9 +134,9 @@ func OpenMember(ctx context.Context, c config.Config, version string, log *slog.
 		Dial: func(ctx context.Context, group int) (net.Conn, error) {
 			return m.links.dial(group+1, func() (net.Conn, error) { return m.dialSessions(ctx, group) })
 		},
-		Loaded:   func(group int) uint64 { return m.cluster.Loaded(group + 1) },
-		Patience: broker.MaxPause,
-		Log:      log,
+		Loaded:        func(group int) uint64 { return m.cluster.Loaded(group + 1) },
+		LeaderTimeout: broker.MaxPause,
+		Log:           log,
 	})
 	opened.onClose(m.sessions.Close)
 	m.clientEngine = partition.New(m.sessions)
@@ -238,7 +238,7 @@ func (m *Member) run(ctx context.Context, rescue bool, ready func(Ready) error) 
 		m.links.forbid(errStopping) // no leader can be reached any more, so nothing may wait for one
 		_ = m.sessions.Close()      // never fails
 	})
-	parts.Go(func() { failed[1] = m.welcome(ctx, rescue, ready); stop() })
+	parts.Go(func() { failed[1] = m.announceReady(ctx, rescue, ready); stop() })
 	parts.Go(func() { m.shareLimits(ctx) })
 	stopWeb := m.startWeb(ctx)
 	m.log.Info("starting as a cluster node", "node", m.cluster.ID(), "address", m.cluster.Address())

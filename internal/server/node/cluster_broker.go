@@ -191,7 +191,7 @@ func (m *Member) announceBroker(ctx context.Context, ready func(Ready) error) er
 			return nil
 		}
 	}
-	if err := ready(m.ready(clusterWelcome{})); err != nil {
+	if err := ready(m.ready(startInfo{})); err != nil {
 		return err
 	}
 	<-ctx.Done()

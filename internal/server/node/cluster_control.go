@@ -125,8 +125,8 @@ func (t *controlTerm) offer() (withdraw func()) {
 	acceptWeb := t.acceptWeb()
 	t.member.controlWeb.Store(t.web)
 	withdrawServices := l.Offer(map[string]cluster.Handler{
-		serviceHTTPS:   acceptWeb,
-		serviceWelcome: t.serveWelcome,
+		serviceHTTPS:     acceptWeb,
+		serviceStartInfo: t.serveStartInfo,
 		// A front redials after an error.
 		serviceFront:       func(ctx context.Context, from uint64, nc net.Conn) { _ = hub.Serve(ctx, nodeName(from), nc) },
 		serviceBrokerFront: func(ctx context.Context, from uint64, nc net.Conn) { _ = hub.ServeStoreless(ctx, brokerName(from), nc) },

@@ -17,14 +17,14 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// getWelcome asks control for the information that a starting node needs. Its argument says whether to rescue the first administrator.
-const getWelcome rpc.Method[bool, clusterWelcome] = "welcome"
+// getStartInfo asks control for the information that a starting node needs. Its argument says whether to rescue the first administrator.
+const getStartInfo rpc.Method[bool, startInfo] = "welcome"
 
 // getCertificates returns the server certificates to a standby, whose front has no link on which to receive them.
 const getCertificates rpc.Method[struct{}, []byte] = "certificates"
 
-// A clusterWelcome holds the information that a starting node can get only from control.
-type clusterWelcome struct {
+// A startInfo holds the information that a starting node can get only from control.
+type startInfo struct {
 	Org                  auth.OrgID
 	Files                map[string][]byte // the trustFiles
 	Trust                string            // the file that clients need to trust; "": none
@@ -33,10 +33,10 @@ type clusterWelcome struct {
 
 var trustFiles = []string{"ca.pem", serverCAFile}
 
-func (t *controlTerm) serveWelcome(_ context.Context, _ uint64, nc net.Conn) {
+func (t *controlTerm) serveStartInfo(_ context.Context, _ uint64, nc net.Conn) {
 	var mux rpc.Mux
-	getWelcome.Handle(&mux, func(ctx context.Context, rescue bool) (clusterWelcome, error) {
-		w := clusterWelcome{Org: t.first.Org.ID, Files: map[string][]byte{}}
+	getStartInfo.Handle(&mux, func(ctx context.Context, rescue bool) (startInfo, error) {
+		w := startInfo{Org: t.first.Org.ID, Files: map[string][]byte{}}
 		_, w.Trust = filepath.Split(t.tls.trustFile(t.Host()))
 		t.tls.renewing.Lock() // a renewal tells the nodes before it has written both files
 		for _, name := range trustFiles {
@@ -61,9 +61,9 @@ func (t *controlTerm) serveWelcome(_ context.Context, _ uint64, nc net.Conn) {
 	rpc.Open(nc, &mux).Wait()
 }
 
-// welcome calls ready when this node first serves or becomes a standby.
+// announceReady calls ready when this node first serves or becomes a standby.
 // It then keeps the node's CA files current and, on a standby, also its certificates.
-func (m *Member) welcome(ctx context.Context, rescue bool, ready func(Ready) error) error {
+func (m *Member) announceReady(ctx context.Context, rescue bool, ready func(Ready) error) error {
 	if m.cluster.IsBroker() {
 		return m.announceBroker(ctx, ready)
 	}
@@ -74,7 +74,7 @@ func (m *Member) welcome(ctx context.Context, rescue bool, ready func(Ready) err
 			m.log.Error("--rescue is ignored on a standby; use it on a node of the primary region")
 			rescue = false
 		}
-		w, err := m.fetchWelcome(ctx, rescue)
+		w, err := m.fetchStartInfo(ctx, rescue)
 		wait = time.Minute
 		if ready == nil { // it has been called; the fetch only renews the files
 			continue
@@ -114,14 +114,14 @@ func (m *Member) awaitFront(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
-func (m *Member) fetchWelcome(ctx context.Context, rescue bool) (clusterWelcome, error) {
-	nc, err := m.cluster.Dial(ctx, cluster.Control, serviceWelcome)
+func (m *Member) fetchStartInfo(ctx context.Context, rescue bool) (startInfo, error) {
+	nc, err := m.cluster.Dial(ctx, cluster.Control, serviceStartInfo)
 	if err != nil {
-		return clusterWelcome{}, err
+		return startInfo{}, err
 	}
 	link := rpc.Open(nc, nil)
 	defer link.Close()
-	w, err := getWelcome.Call(ctx, link, rescue)
+	w, err := getStartInfo.Call(ctx, link, rescue)
 	for _, name := range trustFiles {
 		if old, _ := os.ReadFile(m.folder.join(name)); err == nil && len(w.Files[name]) > 0 && !bytes.Equal(old, w.Files[name]) {
 			err = m.folder.write(name, w.Files[name], 0o644)
@@ -139,11 +139,11 @@ func (m *Member) fetchWelcome(ctx context.Context, rescue bool) (clusterWelcome,
 
 // addFirstCodes gets the first administrator's codes for a node with seeds. Other clusters
 // began as a single server, which has shown them.
-func (m *Member) addFirstCodes(ctx context.Context, w *clusterWelcome) {
+func (m *Member) addFirstCodes(ctx context.Context, w *startInfo) {
 	if len(m.config.Cluster.Seeds) == 0 {
 		return
 	}
-	nc, err := m.cluster.Dial(ctx, cluster.Control, serviceWelcome)
+	nc, err := m.cluster.Dial(ctx, cluster.Control, serviceStartInfo)
 	if err != nil {
 		return // the other nodes, and the next start, show them too
 	}
@@ -153,7 +153,7 @@ func (m *Member) addFirstCodes(ctx context.Context, w *clusterWelcome) {
 	w.ConsoleCode, w.CLICode = codes.Console, codes.CLI
 }
 
-func (m *Member) ready(w clusterWelcome) Ready {
+func (m *Member) ready(w startInfo) Ready {
 	r := Ready{Host: m.config.Domain, DeviceHost: m.config.Domain, MQTT: m.front.listener.Addr(), HTTPS: m.web.Addr(),
 		MQTTPort: m.front.port(), HTTPSPort: m.web.Addr().(*net.TCPAddr).Port, CAFile: m.folder.join(trustFiles[0]), Public: w.Trust == "",
 		First: registry.BootstrapResult{Org: records.Org{ID: w.Org}, ConsoleCode: secret.New(w.ConsoleCode), CLICode: secret.New(w.CLICode)},

@@ -21,10 +21,10 @@ import (
 const epochFile = clusterFolder + ".epoch"
 
 const (
-	// alignPatience is how long control retries alignGroups before it serves with unaligned groups.
-	alignPatience = time.Minute
-	// movePatience is how long a change of partitions waits for the standby.
-	movePatience = 10 * time.Second
+	// alignTimeout is how long control retries alignGroups before it serves with unaligned groups.
+	alignTimeout = time.Minute
+	// moveTimeout is how long a change of partitions waits for the standby.
+	moveTimeout = 10 * time.Second
 )
 
 // enterEpoch empties an audit checkpoint from before a promotion, because it may cover entries that never reached the promoted region.
@@ -50,12 +50,12 @@ func (t *controlTerm) recoverFromPromotion(ctx context.Context, p cluster.Promot
 	if err := t.services.Backups.RecordPromotion(ctx, p.Complete(), p.At); err != nil {
 		return errs.While("record the promotion", err)
 	}
-	return t.alignOrAlert(ctx, alignPatience)
+	return t.alignOrAlert(ctx, alignTimeout)
 }
 
 // alignOrAlert retries alignGroups for a while, and then alerts the organisations that are still unaligned: one organisation or
 // group must not block all others. It cannot continue in the background, because the ends of the queues move once clients publish.
-func (n *Node) alignOrAlert(ctx context.Context, patience time.Duration) error {
+func (n *Node) alignOrAlert(ctx context.Context, retryFor time.Duration) error {
 	orgs, err := store.Column[auth.OrgID](store.ForAll(ctx), n.db, records.AllOrgs)
 	if err != nil {
 		return err
@@ -66,7 +66,7 @@ func (n *Node) alignOrAlert(ctx context.Context, patience time.Duration) error {
 		if !sleep.For(ctx, 250*time.Millisecond) {
 			return ctx.Err()
 		}
-		if time.Since(began) > patience {
+		if time.Since(began) > retryFor {
 			n.log.Error("cannot align all groups after the promotion; check the partitions, history and device states concerned", "err", err)
 			break
 		}
@@ -142,7 +142,7 @@ func (m *Member) awaitMovedRecords(ctx context.Context) error {
 	if m.cluster.Promotion().Pending { // the standby is the region that was lost
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, movePatience)
+	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
 	if err := m.cluster.AwaitStandby(ctx); err != nil {
 		m.log.Warn("partitions change without the standby; until it has caught up, a promotion may lose sessions and retained messages that moved", "err", err)

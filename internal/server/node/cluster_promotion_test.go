@@ -26,7 +26,7 @@ func TestFailedAlignmentAlertsTheOwner(t *testing.T) {
 		require.OK(t, err)
 		return slices.ContainsFunc(alerts, func(a alert.Alert) bool { return a.Rule == "cluster.unaligned" })
 	}
-	require.OK(t, n.alignOrAlert(h.ctx, alignPatience))
+	require.OK(t, n.alignOrAlert(h.ctx, alignTimeout))
 	if alerted() {
 		t.Fatal("an aligned organisation got the alert")
 	}

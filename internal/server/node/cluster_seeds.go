@@ -115,7 +115,7 @@ func (f *folder) awaitSeeds(ctx context.Context, c config.Config, seeds *cluster
 		return err
 	}
 	if !hasData {
-		if err := f.forgetAttempts(); err != nil {
+		if err := f.removeInterruptedJoin(); err != nil {
 			return err
 		}
 	}
@@ -123,9 +123,9 @@ func (f *folder) awaitSeeds(ctx context.Context, c config.Config, seeds *cluster
 	return f.write(initFile, request, 0o644)
 }
 
-// forgetAttempts removes the remains of an interrupted join. It removes the master key first, because
+// removeInterruptedJoin removes the remains of an interrupted join. It removes the master key first, because
 // a key without the cluster folder would look like the remains of a server.
-func (f *folder) forgetAttempts() error {
+func (f *folder) removeInterruptedJoin() error {
 	if err := os.RemoveAll(f.join(masterFile)); err != nil {
 		return err
 	}

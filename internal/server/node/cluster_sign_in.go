@@ -53,7 +53,7 @@ func (f *firstCodes) forget() {
 
 // AskFirstCodes gets the first codes from the cluster of the node that runs in a data folder.
 func AskFirstCodes(ctx context.Context, data string) (FirstCodes, error) {
-	nc, err := cluster.DialControl(ctx, filepath.Join(data, clusterFolder), serviceWelcome)
+	nc, err := cluster.DialControl(ctx, filepath.Join(data, clusterFolder), serviceStartInfo)
 	if err != nil {
 		return FirstCodes{}, err
 	}

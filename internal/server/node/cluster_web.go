@@ -200,7 +200,7 @@ func (m *Member) answerProbes(next http.Handler) http.Handler {
 func (t *controlTerm) acceptWeb() cluster.Handler {
 	requests := newInlet(t.web.Addr)
 	t.serveHTTPS("https from other nodes", requests)
-	t.https.Handler = t.member.answerProbes(whileLeading(t.leader, t.tls.fromConsole(t.refuseAheadOfUpgrade(t.https.Handler))))
+	t.https.Handler = t.member.answerProbes(whileLeading(t.leader, t.tls.trustRelayedClient(t.refuseAheadOfUpgrade(t.https.Handler))))
 	return func(ctx context.Context, _ uint64, link net.Conn) {
 		client, err := httpproxy.ReadAddress(link)
 		switch {

@@ -79,8 +79,8 @@ func (s *state) openPostgres(ctx context.Context, leads func() bool) error {
 	return nil
 }
 
-// keepDatabase stops the node when another process has taken over its database.
-func (s *state) keepDatabase(ctx context.Context) error {
+// watchDatabaseLoss stops the node when another process has taken over its database.
+func (s *state) watchDatabaseLoss(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return nil

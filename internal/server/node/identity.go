@@ -127,7 +127,7 @@ func (id *identity) linkRoles(ctx context.Context) error {
 	})
 	if p := id.peers[config.RoleConsole]; p != nil {
 		id.offerWeb(p)
-		id.https.Handler = id.tls.fromConsole(id.https.Handler)
+		id.https.Handler = id.tls.trustRelayedClient(id.https.Handler)
 		id.serveHTTPS("https from the console role", id.web)
 		id.tls.onChange = append(id.tls.onChange, id.configureConsole)
 	}

@@ -44,9 +44,9 @@ func (id *identity) offerWeb(peer *rolelink.Peer) {
 	})
 }
 
-// fromConsole trusts the details about a request's client that the console role or another node has passed on.
+// trustRelayedClient trusts the details about a request's client that the console role or another node has passed on.
 // It does so only for requests that arrive on their links.
-func (p *portTLS) fromConsole(next http.Handler) http.Handler {
+func (p *portTLS) trustRelayedClient(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var err error
 		if _, passed := r.Context().Value(connKey{}).(*consoleConn); passed {

@@ -70,7 +70,7 @@ func (n *Node) connectLoginServices(c *registry.Config) error {
 		Failed: func(org auth.OrgID, service string) {
 			n.services.Alerts.Note(alert.Fact{Kind: alert.LoginServiceFailed, Org: org, Who: "login-service:" + service})
 		},
-		Queued: (&externalSessions{node: n}).holdMessages,
+		Queued: (&externalSessions{node: n}).wouldLoseMessages,
 	}
 	return nil
 }
@@ -84,9 +84,9 @@ type externalSessions struct {
 
 type clientIDs = map[auth.Principal][]string
 
-// holdMessages reports whether deleting the sessions of the principal who would lose messages. That is so if messages
+// wouldLoseMessages reports whether deleting the sessions of the principal who would lose messages. That is so if messages
 // wait in one of them, or if one is collecting messages for another client id that is offline.
-func (x *externalSessions) holdMessages(ctx context.Context, who auth.Principal, client string) (bool, error) {
+func (x *externalSessions) wouldLoseMessages(ctx context.Context, who auth.Principal, client string) (bool, error) {
 	all, err := x.list(ctx, who.Org)
 	if err != nil {
 		return false, err

@@ -140,7 +140,7 @@ func (n *Node) bootstrap(ctx context.Context) (err error) {
 	return err
 }
 
-// reissueCodes replaces first secrets that were made, but perhaps never seen. In a cluster, serveWelcome does that.
+// reissueCodes replaces first secrets that were made, but perhaps never seen. In a cluster, serveStartInfo does that.
 func (n *Node) reissueCodes(ctx context.Context) (err error) {
 	if n.first.Already && !n.first.SignedIn {
 		n.first, err = n.registry.Reissue(ctx)

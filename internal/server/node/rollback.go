@@ -56,7 +56,7 @@ func (n *Node) acceptRollback(ctx context.Context, complete time.Time, evidence 
 		}
 	}
 	if !n.config.Has(config.RoleIdentity) { // separate roles are not linked yet
-		if err := n.alignOrAlert(ctx, alignPatience); err != nil {
+		if err := n.alignOrAlert(ctx, alignTimeout); err != nil {
 			return err
 		}
 	}

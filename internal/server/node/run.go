@@ -34,7 +34,7 @@ func (n *Node) addLoop(part string, run func(context.Context)) {
 
 // addCommonWork adds the tasks and the loops that control has in every way of running.
 func (n *Node) addCommonWork() {
-	n.addTask("state", n.keepDatabase)
+	n.addTask("state", n.watchDatabaseLoss)
 	n.addTask("mqtt", n.front.run)
 	n.serveHTTPS("https", n.httpsListener)
 	n.loops = append(n.loops, []loop{

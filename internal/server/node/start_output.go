@@ -14,7 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/server/config"
 )
 
-const welcomeFile = "welcome"
+const startOutputFile = "welcome"
 
 // Ready describes a server that has started.
 type Ready struct {
@@ -40,17 +40,17 @@ func (n *Node) Ready() Ready {
 	return r
 }
 
-// KeepWelcome saves the output of a start, sealed, in the data folder. It replaces the previous output.
-func (r Ready) KeepWelcome(text []byte) error {
-	sealed, err := r.folder.keys.master.Seal(welcomeFile, text)
+// SaveStartOutput saves the output of a start, sealed, in the data folder. It replaces the previous output.
+func (r Ready) SaveStartOutput(text []byte) error {
+	sealed, err := r.folder.keys.master.Seal(startOutputFile, text)
 	if err != nil {
 		return err
 	}
-	return r.folder.write(welcomeFile, sealed, 0o600)
+	return r.folder.write(startOutputFile, sealed, 0o600)
 }
 
-// ReadWelcome returns the text that KeepWelcome saved in a data folder. The server may be running.
-func ReadWelcome(ctx context.Context, c config.Config) ([]byte, error) {
+// ReadStartOutput returns the text that SaveStartOutput saved in a data folder. The server may be running.
+func ReadStartOutput(ctx context.Context, c config.Config) ([]byte, error) {
 	dir := c.Data
 	if err := Waiting(dir); err != nil {
 		return nil, err
@@ -58,7 +58,7 @@ func ReadWelcome(ctx context.Context, c config.Config) ([]byte, error) {
 	if isBroker(dir) {
 		return nil, errs.E(errs.NotFound, "data folder %s belongs to a broker, which gets no sign-in codes; run this on a storing node", dir)
 	}
-	sealed, err := os.ReadFile(filepath.Join(dir, welcomeFile))
+	sealed, err := os.ReadFile(filepath.Join(dir, startOutputFile))
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && IsMember(dir):
 		return nil, errs.E(errs.NotFound, "data folder %s: this node has not been ready yet, or runs without --service; see keepmq cluster status", dir)
@@ -74,5 +74,5 @@ func ReadWelcome(ctx context.Context, c config.Config) ([]byte, error) {
 	if err := errors.Join(err, keys.close()); err != nil {
 		return nil, err
 	}
-	return keys.master.Open(welcomeFile, sealed)
+	return keys.master.Open(startOutputFile, sealed)
 }

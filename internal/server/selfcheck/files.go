@@ -26,7 +26,7 @@ type filesProbe struct {
 	next   time.Time
 }
 
-func (p *filesProbe) look() health.Status {
+func (p *filesProbe) sample() health.Status {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	began := time.Now()

@@ -57,7 +57,7 @@ type Outage struct{ From, To time.Time }
 // NewMonitor returns a Monitor that watches only the open files so far.
 func NewMonitor(log *slog.Logger) *Monitor {
 	m := &Monitor{log: log, aborted: make(chan struct{}, 1), probes: map[string]Probe{}}
-	m.Watch("open files", new(filesProbe).look)
+	m.Watch("open files", new(filesProbe).sample)
 	return m
 }
 

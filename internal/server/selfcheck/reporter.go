@@ -20,8 +20,8 @@ const (
 	reportEvery = time.Second
 	// An organisation's events have stalled if their progress is the same in stalledAfter samples in a row.
 	// Counting samples rather than time keeps a machine that was suspended from seeing a stall.
-	lookEvery    = 10 * time.Second
-	stalledAfter = 3
+	progressEvery = 10 * time.Second
+	stalledAfter  = 3
 	// briefOutage is the longest outage that is not reported to the organisations. Their devices resend their messages.
 	briefOutage = 30 * time.Second
 	// noticedWithin is how much sooner than the probe a store may find its disk full.
@@ -54,9 +54,9 @@ type ReporterConfig struct {
 // A Reporter reports the installation's trouble to the administrators, and its consequences to each organisation.
 // An installation runs one Reporter, beside its database.
 type Reporter struct {
-	cfg   ReporterConfig
-	looks map[auth.OrgID]look // only lookAtProgress uses it
-	full  period              // only current uses it
+	cfg         ReporterConfig
+	lastSamples map[auth.OrgID]sample // only sampleProgress uses it
+	full        period                // only current uses it
 
 	mu      sync.Mutex // guards the fields below
 	refused map[auth.OrgID]refusals
@@ -64,8 +64,8 @@ type Reporter struct {
 	past    []alert.Trouble          // past trouble that has not been passed to the alerts yet
 }
 
-// A look is the progress of an organisation, and how long it has been the same.
-type look struct {
+// A sample is the progress of an organisation, and how long it has been the same.
+type sample struct {
 	through   time.Time
 	moved     time.Time
 	unchanged int
@@ -104,10 +104,10 @@ func (r *Reporter) Healthy() bool {
 
 // Run raises and resolves alerts as the health changes, until ctx ends.
 func (r *Reporter) Run(ctx context.Context) {
-	var looking sync.WaitGroup
+	var sampling sync.WaitGroup
 	defer r.cfg.Monitor.Remove(PartEvents)
-	defer looking.Wait()
-	looking.Go(func() { background.Every(ctx, lookEvery, r.lookAtProgress) })
+	defer sampling.Wait()
+	sampling.Go(func() { background.Every(ctx, progressEvery, r.sampleProgress) })
 	alerts := r.cfg.Alerts.NewTroubleSync()
 	update := func(ctx context.Context) error { return alerts.Update(ctx, append(r.current(), r.takePast()...)) }
 	background.Run(ctx, r.cfg.Log, background.Job{
@@ -118,30 +118,30 @@ func (r *Reporter) Run(ctx context.Context) {
 // PartEvents is the part that counts as failed while the events of any organisation are not being recorded or evaluated.
 const PartEvents = "recording and alarms"
 
-func (r *Reporter) lookAtProgress() {
+func (r *Reporter) sampleProgress() {
 	all := r.cfg.Progress()
-	if r.looks == nil {
+	if r.lastSamples == nil {
 		r.noteOutage(all)
 	}
-	looks := map[auth.OrgID]look{}
+	lastSamples := map[auth.OrgID]sample{}
 	paused := map[auth.OrgID]time.Time{}
 	var stalled []string
 	for org, p := range all {
-		l, known := r.looks[org]
+		l, known := r.lastSamples[org]
 		l.unchanged++
 		if !known || !l.through.Equal(p.Through) {
-			l = look{through: p.Through, moved: time.Now()}
+			l = sample{through: p.Through, moved: time.Now()}
 		}
-		looks[org] = l
+		lastSamples[org] = l
 		if l.unchanged < stalledAfter {
 			continue
 		}
 		stalled = append(stalled, string(org))
 		if p.HasRules {
-			paused[org] = l.moved.Add(-lookEvery) // it last moved between that sample and the one before
+			paused[org] = l.moved.Add(-progressEvery) // it last moved between that sample and the one before
 		}
 	}
-	r.looks = looks
+	r.lastSamples = lastSamples
 	r.cfg.Monitor.Set(PartEvents, eventsStatus(stalled))
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -279,15 +279,15 @@ func TestOnlyStalledOrganisationsAreTold(t *testing.T) {
 			if !r.Healthy() {
 				t.Error("it is unhealthy too soon")
 			}
-			time.Sleep(lookEvery)
-			r.lookAtProgress()
+			time.Sleep(progressEvery)
+			r.sampleProgress()
 		}
 		told := len(r.Concerning("stuck0")) == 1 && r.Concerning("norule") == nil && r.Concerning("behind") == nil
 		if !told || r.Healthy() || m.Ready() != nil {
 			t.Errorf("the alerts are %+v; the server must be unhealthy, and yet ready for the others", r.current())
 		}
 		stuck = time.Now()
-		r.lookAtProgress()
+		r.sampleProgress()
 		if left := r.current(); len(left) > 0 {
 			t.Errorf("after progress, the alerts are %+v", left)
 		}

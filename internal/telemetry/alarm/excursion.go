@@ -35,7 +35,7 @@ func findExcursions(v tsdb.View, r *Rule, periods []latePeriod) (all []excursion
 		if p.to <= scanned {
 			continue
 		}
-		from, err := findCalm(v, r, max(p.from, scanned+1))
+		from, err := findScanStart(v, r, max(p.from, scanned+1))
 		if err != nil {
 			return nil, err
 		}
@@ -55,9 +55,9 @@ func findExcursions(v tsdb.View, r *Rule, periods []latePeriod) (all []excursion
 	return all, nil
 }
 
-// findCalm returns where a scan must begin to have the right state at the time before: at an earlier reading that would clear
+// findScanStart returns where a scan must begin to have the right state at the time before: at an earlier reading that would clear
 // any alarm, or else at the beginning of the history. For a rate, it is the reading from which the rate is measured.
-func findCalm(v tsdb.View, r *Rule, before int64) (int64, error) {
+func findScanStart(v tsdb.View, r *Rule, before int64) (int64, error) {
 	for span := time.Minute.Milliseconds(); span < before; span *= 32 {
 		probe := watch{firing: true}
 		var base int64

@@ -11,8 +11,8 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// doubtWait is how long an excursion whose end may be missing waits after its last late reading.
-const doubtWait = 20 * time.Second
+// missingEndWait is how long an excursion whose end may be missing waits after its last late reading.
+const missingEndWait = 20 * time.Second
 
 // A lateCase holds the noted periods of one rule and source, and the excursions that the history has in them.
 type lateCase struct {
@@ -150,7 +150,7 @@ func (s *Service) decideCase(ctx context.Context, r *running, c *lateCase, throu
 	w, _ := r.watches.get(c.source)
 	held := w.timeline.held
 	endsWithViolation := len(held) > 0 && r.mayViolate(held[len(held)-1]) // the upload may go on, or be from a clock that was set back
-	doubtUntil := c.arrived + doubtWait.Milliseconds()
+	doubtUntil := c.arrived + missingEndWait.Milliseconds()
 	standsAlready := false
 	for i := range c.excursions {
 		e := &c.excursions[i]

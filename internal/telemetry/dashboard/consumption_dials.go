@@ -121,7 +121,7 @@ func (m *measurement) addDial(source meterSource, name tsdb.Name, oneChannel boo
 
 // finishDials gives the meters distinct names, and keeps only the ends of the period if there are too many readings.
 func (c *Consumption) finishDials() {
-	tellTypesApart(c.dials, func(d *meterDial) (*string, string) { return &d.name, d.source })
+	disambiguateIDs(c.dials, func(d *meterDial) (*string, string) { return &d.name, d.source })
 	if len(c.dials)*c.count() <= maxDialReadings {
 		return
 	}

@@ -295,7 +295,7 @@ func (m *measurement) spread(from, to int64, amount float64) {
 
 // result returns nil if nothing is known of the period.
 func (m *measurement) result() *Consumption {
-	tellTypesApart(m.Stacks, func(s *Stack) (*string, string) { return &s.Name, s.source })
+	disambiguateIDs(m.Stacks, func(s *Stack) (*string, string) { return &s.Name, s.source })
 	for i := range m.Stacks {
 		m.Sum.addAll(m.Stacks[i])
 		m.Stacks[i].tidy()

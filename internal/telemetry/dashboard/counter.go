@@ -18,8 +18,8 @@ type sample struct {
 
 func compareTime(s sample, at int64) int { return cmp.Compare(s.at, at) }
 
-// hidesCourse reports whether an aggregate is too long, or has too many falls, for its ends to show how the meter ran.
-func hidesCourse(t *tsdb.Trace) bool {
+// hidesDetail reports whether an aggregate is too long, or has too many falls, for its ends to show how the meter ran.
+func hidesDetail(t *tsdb.Trace) bool {
 	return t.Resets > 1 || t.LastAt-t.FirstAt > time.Hour.Milliseconds()
 }
 
@@ -64,7 +64,7 @@ func (c *counter) read(points []tsdb.Point, step int64) {
 			inner := len(c.samples)
 			c.addFalls(p)
 			c.add(t.LastAt, t.Last)
-			if hidesCourse(t) && hasClimbed(p) {
+			if hidesDetail(t) && hasClimbed(p) {
 				for _, s := range c.samples[inner:] {
 					c.climbed = append(c.climbed, s.at)
 				}
@@ -91,7 +91,7 @@ func (c *counter) addFalls(p *tsdb.Point) {
 	if t.Resets == 0 || t.Count <= 2 {
 		return
 	}
-	doubtful := t.Unordered || !c.allResets && hidesCourse(t)
+	doubtful := t.Unordered || !c.allResets && hidesDetail(t)
 	c.findings = append(c.findings, finding{kind: estimatedFalls, from: t.FirstAt, to: t.LastAt, at: t.LastAt, doubtful: doubtful})
 	restartsOften := hasClimbed(p) && max(t.First, t.Last) < 0.9*p.Max
 	if t.Unordered || t.Resets > 1 && !restartsOften && !c.allResets {

@@ -81,7 +81,7 @@ func (l *loader) fillLines(ctx context.Context, c *Content) error {
 		c.Lines = c.Lines[:limit]
 		c.noteCut("this shows %d of %d channels; choose fewer devices, or a table", limit, found)
 	}
-	tellTypesApart(c.Lines, func(line *Line) (*string, string) { return &line.Origin, line.Source })
+	disambiguateIDs(c.Lines, func(line *Line) (*string, string) { return &line.Origin, line.Source })
 	nameLines(c.Lines)
 	c.noteUndrawable()
 	return nil

@@ -83,7 +83,7 @@ func (c *Consumption) table(notes []string) reportTable {
 			rows = append(rows, meterTotal{name: stack.Name, total: stack.Total})
 		}
 	}
-	tellTypesApart(c.totals, func(m *meterTotal) (*string, string) { return &m.name, m.source })
+	disambiguateIDs(c.totals, func(m *meterTotal) (*string, string) { return &m.name, m.source })
 	slices.SortFunc(c.totals, func(a, b meterTotal) int {
 		return cmp.Or(cmp.Compare(b.total, a.total), strings.Compare(a.source, b.source))
 	})

@@ -182,7 +182,7 @@ func (s *panelSummary) describeDevices(ctx context.Context) error {
 			d.Value = units.value(d.channel.Channel, displays[d.channel.Name], nil)
 		}
 	}
-	tellTypesApart(s.devices, func(d **deviceSummary) (*string, string) { return &(*d).Origin, (*d).Source })
+	disambiguateIDs(s.devices, func(d **deviceSummary) (*string, string) { return &(*d).Origin, (*d).Source })
 	lines := slices.Clone(s.combined)
 	for _, d := range s.devices {
 		d.Name = d.Origin + " · " + d.Label()

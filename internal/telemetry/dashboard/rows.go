@@ -149,7 +149,7 @@ func (l *loader) fillRows(ctx context.Context, c *Content) error {
 		c.Rows = c.Rows[:maxControls]
 		c.note("this has only the first %d devices; choose fewer", maxControls)
 	}
-	tellTypesApart(c.Rows, func(row *Row) (*string, string) { return &row.Name, row.Source })
+	disambiguateIDs(c.Rows, func(row *Row) (*string, string) { return &row.Name, row.Source })
 	for i, column := range columns {
 		panel := c.Panel
 		if i > 0 { // a unit and thresholds suit one channel only

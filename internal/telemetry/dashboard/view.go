@@ -239,8 +239,8 @@ func shortName(source history.Source) string {
 	return source.Name
 }
 
-// tellTypesApart replaces a device's ID by TYPE:ID where another type has a device with that ID.
-func tellTypesApart[T any](all []T, namesOf func(*T) (short *string, source string)) {
+// disambiguateIDs replaces a device's ID by TYPE:ID where another type has a device with that ID.
+func disambiguateIDs[T any](all []T, namesOf func(*T) (short *string, source string)) {
 	sourceOf, ambiguous := map[string]string{}, map[string]bool{}
 	for i := range all {
 		short, source := namesOf(&all[i])

@@ -29,7 +29,7 @@ func (s *Service) prepareTotal(ctx context.Context, job *backfillJob, p *formula
 	if err != nil {
 		return err
 	}
-	if found.lastAlien >= 0 {
+	if found.lastUnexplained >= 0 {
 		job.Continued++
 	}
 	if found.firstWrong < 0 {

@@ -18,8 +18,8 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb/partitioned"
 )
 
-// workerPatience is how long control waits for a worker to apply new settings. After that it closes the link.
-const workerPatience = 10 * time.Second
+// workerTimeout is how long control waits for a worker to apply new settings. After that it closes the link.
+const workerTimeout = 10 * time.Second
 
 // Leaders holds the dependencies that control needs to let partition leaders record readings.
 type Leaders struct {
@@ -68,7 +68,7 @@ func (r *recorder) startRemote(ctx context.Context) error {
 
 // configureRemote returns once no worker is in a batch that began before the call, or that uses other settings.
 func (r *recorder) configureRemote() {
-	ctx, cancel := context.WithTimeout(context.Background(), workerPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), workerTimeout)
 	defer cancel()
 	var all sync.WaitGroup
 	defer all.Wait()

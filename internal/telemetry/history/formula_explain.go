@@ -24,14 +24,14 @@ type explainer struct {
 	evaluator formula.Evaluator
 	explained []tsdb.Point // of the present millisecond
 
-	continues  bool  // the last stored value was explained
-	lastAlien  int64 // the time of the last value that is not explained, or -1
-	firstWrong int64 // the time of the first value after that which is missing or out of date, or -1
+	continues       bool  // the last stored value was explained
+	lastUnexplained int64 // the time of the last value that is not explained, or -1
+	firstWrong      int64 // the time of the first value after that which is missing or out of date, or -1
 }
 
 // explain runs the rest of a replay.
 func (x *replay) explain(ctx context.Context) (*explainer, error) {
-	e := &explainer{x: x, states: [][]formula.Sample{slices.Clone(x.device.Latest)}, lastAlien: -1, firstWrong: -1}
+	e := &explainer{x: x, states: [][]formula.Sample{slices.Clone(x.device.Latest)}, lastUnexplained: -1, firstWrong: -1}
 	e.evaluator.Follows = func(int, int64) bool { return false }
 	e.evaluator.AnyRhythm = true // late readings have changed it
 	x.passed = e.pass
@@ -84,7 +84,7 @@ func (e *explainer) pass(p tsdb.Point) {
 	}
 	e.x.device.Latest[0] = formula.SampleOf(p)
 	e.x.device.Latest[0].Order = math.MaxInt64 // it has counted the readings of its time
-	e.lastAlien, e.firstWrong, e.continues = p.Time, -1, false
+	e.lastUnexplained, e.firstWrong, e.continues = p.Time, -1, false
 	e.states = append(e.states[:0], slices.Clone(e.x.device.Latest))
 }
 

@@ -100,7 +100,7 @@ func (r *Reader) warnOfUnits(ctx context.Context, sources []string, displays map
 		}
 		for i, a := range inputs {
 			for _, b := range inputs[i+1:] {
-				if cure := unitCure(text, b, unitOf(b), unitOf(a)); cure != "" {
+				if cure := unitConversionAdvice(text, b, unitOf(b), unitOf(a)); cure != "" {
 					warning.From(ctx).Add(fmt.Sprintf("%s is in %s and %s in %s, and a formula converts no units; %s",
 						reading.QuoteChannel(a), unitOf(a), reading.QuoteChannel(b), unitOf(b), cure))
 					return
@@ -110,8 +110,8 @@ func (r *Reader) warnOfUnits(ctx context.Context, sources []string, displays map
 	}
 }
 
-// unitCure says how to convert an input between two units in a formula. It returns "" if that is not needed or seems to be done already.
-func unitCure(text, input, from, to string) string {
+// unitConversionAdvice says how to convert an input between two units in a formula. It returns "" if that is not needed or seems to be done already.
+func unitConversionAdvice(text, input, from, to string) string {
 	factor, related := readingfile.UnitFactor(from, to)
 	isPair := func(a, b string) bool { return readingfile.SameUnit(from, a) && readingfile.SameUnit(to, b) }
 	switch {

@@ -30,7 +30,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// A Config is what a Service works with. All fields are required except MaxChannels, Sighted and Leaders.
+// A Config is what a Service works with. All fields are required except MaxChannels, RecordSeen and Leaders.
 type Config struct {
 	DB      store.DB
 	Access  access.Checker
@@ -46,8 +46,8 @@ type Config struct {
 	// Observe sees readings from events before they are stored. After an error or
 	// a crash it sees them again. It may use the slice until the Watcher's Stored returns.
 	Observe func(context.Context, auth.OrgID, []tsdb.Reading) error
-	// Sighted is as in mapper.Config.
-	Sighted func([]presence.Sighting)
+	// RecordSeen is as in mapper.Config.
+	RecordSeen func([]presence.Observation)
 	// Leaders, in a cluster, record for the organisations that have partitions.
 	Leaders *Leaders
 }
@@ -99,7 +99,7 @@ func New(c Config) *Service {
 	c.Devices.Watch(deviceWatcher{s})
 	c.Devices.SetHasReadings(hasReadings(deviceStore{c.Store, c.Devices}))
 	s.Store = flushingStore{deviceStore{c.Store, c.Devices}, s.flushBuffers}
-	s.Mapper = mapper.New(mapper.Config{DB: c.DB, Devices: c.Devices, Engine: c.Engine, Log: c.Log, Sighted: c.Sighted, Meanings: s.Meanings})
+	s.Mapper = mapper.New(mapper.Config{DB: c.DB, Devices: c.Devices, Engine: c.Engine, Log: c.Log, RecordSeen: c.RecordSeen, Meanings: s.Meanings})
 	return s
 }
 

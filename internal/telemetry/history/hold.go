@@ -58,7 +58,7 @@ func (s *Service) holdBatches(ctx context.Context, org auth.OrgID, fn func() err
 	if !running {
 		return fn()
 	}
-	waiting, cancel := context.WithTimeout(ctx, workerPatience)
+	waiting, cancel := context.WithTimeout(ctx, workerTimeout)
 	defer cancel()
 	inBatch := func(d *delegate) bool { return d.inBatch.Load() }
 	for slices.ContainsFunc(found.(*recorder).remote, inBatch) {

@@ -249,7 +249,7 @@ func (x *lateComputation) compare(ctx context.Context, p *formula.Program, until
 	if err != nil {
 		return comparison{}, err
 	}
-	return comparison{explained: found.lastAlien < 0, differs: found.firstWrong >= 0, values: values}, nil
+	return comparison{explained: found.lastUnexplained < 0, differs: found.firstWrong >= 0, values: values}, nil
 }
 
 // countStored counts the values of the computed channel in what is left of the replay.

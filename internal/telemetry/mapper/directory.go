@@ -37,7 +37,7 @@ type device struct {
 	steady      atomic.Bool
 	registrar   atomic.Pointer[Registrar] // is told when it is no longer steady
 	saidOffline bool
-	topics      []string // at most maxSightedTopics
+	topics      []string // at most maxObservedTopics
 
 	sentUnits   map[string]string
 	sentUnitsAt int64
@@ -51,8 +51,8 @@ type change struct {
 	state     string
 }
 
-// A census is how many devices a type has.
-type census struct {
+// A deviceCount is how many devices a type has.
+type deviceCount struct {
 	devices int
 	class   string
 	at      time.Time
@@ -66,7 +66,7 @@ type directory struct {
 
 	deletions uint64 // the deletion count for which the other fields are valid
 	devices   map[deviceKey]*device
-	counts    map[string]*census
+	counts    map[string]*deviceCount
 
 	// Of the current batch.
 	missing map[deviceKey]bool
@@ -77,7 +77,7 @@ type directory struct {
 func (dir *directory) begin() {
 	deletions := dir.s.Devices.Deletions()
 	if dir.devices == nil || deletions != dir.deletions || len(dir.changed) > 0 {
-		dir.deletions, dir.devices, dir.counts = deletions, map[deviceKey]*device{}, map[string]*census{}
+		dir.deletions, dir.devices, dir.counts = deletions, map[deviceKey]*device{}, map[string]*deviceCount{}
 		dir.missing, dir.changed = map[deviceKey]bool{}, map[*device]*change{}
 	}
 	clear(dir.missing)
@@ -142,7 +142,7 @@ func (dir *directory) register(ctx context.Context, key deviceKey, id string, fr
 	if m.Register == 0 {
 		return nil, refusal{kind: kindUnknown}, nil
 	}
-	count, err := dir.census(ctx, key.typ)
+	count, err := dir.deviceCount(ctx, key.typ)
 	if err != nil {
 		return nil, refusal{}, err
 	}
@@ -203,12 +203,12 @@ func (dir *directory) confinesAnother(ctx context.Context, m *mapping.Mapping, i
 	return exists, err
 }
 
-func (dir *directory) census(ctx context.Context, typ string) (*census, error) {
+func (dir *directory) deviceCount(ctx context.Context, typ string) (*deviceCount, error) {
 	known := dir.counts[typ]
 	if known != nil && (time.Since(known.at) < recountAfter || len(dir.changed) > 0) {
 		return known, nil
 	}
-	count := &census{at: time.Now()}
+	count := &deviceCount{at: time.Now()}
 	err := dir.view(ctx, func(tx *store.Tx) error {
 		const q = `SELECT COALESCE((SELECT t.class` + records.FromTypes + `WHERE t.org = $1 AND t.id = $2), ''),
 			(SELECT COUNT(*)` + records.FromDevices + `AND d.type = $2)`
@@ -268,17 +268,17 @@ func (dir *directory) commit(ctx context.Context) error {
 	if len(dir.changed) == 0 {
 		return nil
 	}
-	var sighted []records.Device
+	var discovered []records.Device
 	updates := false
 	for d, c := range dir.changed {
 		if c.register {
 			typ, id := d.principal.TypeAndID()
-			sighted = append(sighted, records.Device{Type: typ, ID: id, Maker: c.maker, Details: records.Details{Info: d.info}})
+			discovered = append(discovered, records.Device{Type: typ, ID: id, Maker: c.maker, Details: records.Details{Info: d.info}})
 		}
 		updates = updates || c.described && !c.register || c.state != ""
 	}
-	if len(sighted) > 0 {
-		if err := dir.s.Devices.RegisterSighted(ctx, dir.org, sighted); err != nil {
+	if len(discovered) > 0 {
+		if err := dir.s.Devices.RegisterDiscovered(ctx, dir.org, discovered); err != nil {
 			return err
 		}
 	}

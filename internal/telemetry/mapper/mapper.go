@@ -20,7 +20,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
-// A Config is what a Service works with. All fields are required except Sighted.
+// A Config is what a Service works with. All fields are required except RecordSeen.
 type Config struct {
 	DB      store.DB
 	Devices *devices.Service
@@ -28,8 +28,8 @@ type Config struct {
 	Log     *slog.Logger
 	// Meanings returns what the device types state about their channels.
 	Meanings func(context.Context, auth.OrgID) (reading.TypeMeanings, error)
-	// Sighted is called for messages about devices that exist. It must not block, or keep the slice.
-	Sighted func([]presence.Sighting)
+	// RecordSeen is called for messages about devices that exist. It must not block, or keep the slice.
+	RecordSeen func([]presence.Observation)
 }
 
 // A Service maps the topics of all organisations. It is safe for concurrent use.

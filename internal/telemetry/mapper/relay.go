@@ -55,7 +55,7 @@ type Relay struct {
 type settledDevice struct {
 	source string
 	from   auth.Principal
-	topics []string // at most maxSightedTopics
+	topics []string // at most maxObservedTopics
 }
 
 // NewRelay returns a Relay for a table that is Divisible, or nil if that has no mappings.
@@ -141,7 +141,7 @@ func (r *Relay) remember(x Mention, v Verdict) {
 		known = settledDevice{source: v.Source, from: x.From}
 	}
 	if !slices.Contains(known.topics, x.Topic) {
-		known.topics = append(known.topics[max(len(known.topics)+1-maxSightedTopics, 0):], strings.Clone(x.Topic))
+		known.topics = append(known.topics[max(len(known.topics)+1-maxObservedTopics, 0):], strings.Clone(x.Topic))
 	}
 	r.settled[DeviceRef{x.Device.Type, strings.Clone(x.Device.Name)}] = known
 }

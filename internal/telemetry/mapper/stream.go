@@ -19,10 +19,10 @@ import (
 const (
 	// maxChanges bounds the devices that one batch writes, so that its transaction delays no revocation.
 	maxChanges = 100
-	// maxSightings limits the presence observations of a batch that has no readings.
-	maxSightings = 20_000
-	// maxSightedTopics is how many of a device's topics are remembered as known to presence.
-	maxSightedTopics = 16
+	// maxObservations limits the presence observations of a batch that has no readings.
+	maxObservations = 20_000
+	// maxObservedTopics is how many of a device's topics are remembered as known to presence.
+	maxObservedTopics = 16
 	// repeatUnitsAfter is the time after which a channel's unit is given to the history again.
 	repeatUnitsAfter = time.Minute
 )
@@ -54,10 +54,10 @@ type Stream struct {
 	units     map[deviceKey]map[string]string // that decoders have announced, by channel
 
 	// Of the current batch.
-	events    []Event
-	sightings []presence.Sighting
-	requests  []payload.Request
-	problems  map[[2]string]Problem // by subject and kind
+	events       []Event
+	observations []presence.Observation
+	requests     []payload.Request
+	problems     map[[2]string]Problem // by subject and kind
 }
 
 // Stream returns a Stream for the mappings in table.
@@ -78,7 +78,7 @@ func (st *Stream) Begin(ctx context.Context) error {
 	if st == nil {
 		return nil
 	}
-	for _, x := range st.sightings {
+	for _, x := range st.observations {
 		x.Steady.Store(false) // their batch has failed, so presence has not seen them
 	}
 	st.reset()
@@ -105,7 +105,7 @@ func (st *Stream) Begin(ctx context.Context) error {
 }
 
 func (st *Stream) reset() {
-	st.sightings, st.requests = st.sightings[:0], nil
+	st.observations, st.requests = st.observations[:0], nil
 	st.directory.begin()
 }
 
@@ -209,7 +209,7 @@ func (st *Stream) apply(ctx context.Context, m *engine.Message, typ string, u *p
 	}
 	st.directory.describe(d, u.Info, u.State)
 	if u.Presence != payload.Unchanged {
-		st.sight(d, m, u.Presence == payload.Offline, replayed)
+		st.observe(d, m, u.Presence == payload.Offline, replayed)
 	}
 	if !replayed && (len(u.Event.Values) > 0 || len(u.Event.Problems) > 0 || len(u.Event.Failed) > 0) {
 		st.addUnits(d, &u.Event, m.Received)
@@ -218,18 +218,18 @@ func (st *Stream) apply(ctx context.Context, m *engine.Message, typ string, u *p
 	return nil
 }
 
-// sight queues an observation of the device for presence, unless it would change nothing.
-func (st *Stream) sight(d *device, m *engine.Message, offline, replayed bool) {
+// observe queues an observation of the device for presence, unless it would change nothing.
+func (st *Stream) observe(d *device, m *engine.Message, offline, replayed bool) {
 	name := m.Topic.String()
 	known := slices.Contains(d.topics, name)
 	if known && !offline && !d.saidOffline && d.steady.Load() {
 		return
 	}
 	if !known {
-		d.topics = append(d.topics[max(len(d.topics)+1-maxSightedTopics, 0):], strings.Clone(name))
+		d.topics = append(d.topics[max(len(d.topics)+1-maxObservedTopics, 0):], strings.Clone(name))
 	}
 	d.saidOffline = offline
-	st.sightings = append(st.sightings, presence.Sighting{
+	st.observations = append(st.observations, presence.Observation{
 		Device: d.principal, Created: d.created, From: m.From, Topic: name, At: st.router.message.Arrived,
 		Offline: offline, Replayed: replayed, OfflineAfter: st.table.Of(d.key.typ).OfflineAfter, Steady: d,
 	})
@@ -260,7 +260,7 @@ func (st *Stream) Replayable() bool { return st == nil || !st.router.unretained 
 
 // Full reports whether the batch should end.
 func (st *Stream) Full() bool {
-	return st != nil && (len(st.directory.changed) >= maxChanges || len(st.sightings) >= maxSightings)
+	return st != nil && (len(st.directory.changed) >= maxChanges || len(st.observations) >= maxObservations)
 }
 
 // Commit registers and describes the batch's devices. Then it reports to presence which devices
@@ -272,8 +272,8 @@ func (st *Stream) Commit(ctx context.Context) error {
 	if err := st.directory.commit(ctx); err != nil {
 		return err
 	}
-	if len(st.sightings) > 0 && st.s.Sighted != nil {
-		st.s.Sighted(st.sightings)
+	if len(st.observations) > 0 && st.s.RecordSeen != nil {
+		st.s.RecordSeen(st.observations)
 	}
 	for _, r := range st.requests {
 		st.publish(ctx, r)

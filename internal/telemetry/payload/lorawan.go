@@ -138,7 +138,7 @@ func (d *thingsStack) Decode(m *Message, out *Result) {
 	b := newBuilder(m)
 	fields := b.object(m.Payload)
 	ids, uplink := fields.object("end_device_ids"), fields.object("uplink_message")
-	if d.isNamesake(m.Match.Device, endDevice{ids.object("application_ids").text("application_id"), ids.text("dev_eui")}) {
+	if d.belongsToOtherDevice(m.Match.Device, endDevice{ids.object("application_ids").text("application_id"), ids.text("dev_eui")}) {
 		out.Problem("namesake", 1, "Two applications have different devices with the same id. Give each application a type with templates of its own.")
 		return
 	}
@@ -156,8 +156,8 @@ func (d *thingsStack) Decode(m *Message, out *Result) {
 	}})
 }
 
-// isNamesake reports whether a name belongs to another device. A device that has moved, or was replaced, counts as the same.
-func (d *thingsStack) isNamesake(name string, sender endDevice) bool {
+// belongsToOtherDevice reports whether a name belongs to another device. A device that has moved, or was replaced, counts as the same.
+func (d *thingsStack) belongsToOtherDevice(name string, sender endDevice) bool {
 	owner, known := d.owners[name]
 	if sender.application == "" || owner == sender {
 		return false

@@ -14,11 +14,11 @@ const brandPath = "/settings/brand"
 
 // brandStyle answers with the style sheet of an organisation's logo and colour.
 func (s *server) brandStyle(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
-	look, err := s.lookOf(r.Context(), org.ID)
+	guestBrand, err := s.guestBrandOf(r.Context(), org.ID)
 	if err != nil {
 		return err
 	}
-	look.remember(w)
+	guestBrand.remember(w)
 	return s.writeBrand(w, r, org.ID)
 }
 

@@ -307,13 +307,13 @@ func (d deviceFinder) fullNames(ctx context.Context, f deviceField, items, store
 		ids = append(ids, records.SplitName(word).ID)
 	}
 	byID, err := d.service.NamesByID(ctx, d.actor, d.org.ID, ids)
-	mayNotLook := errs.CodeOf(err) == errs.Denied
-	if err != nil && !mayNotLook {
+	lookupDenied := errs.CodeOf(err) == errs.Denied
+	if err != nil && !lookupDenied {
 		return nil, err
 	}
 	meanings := func(word string) []string { // an id may have colons too, as a MAC address does
 		id := records.SplitName(word).ID
-		if slices.Contains(byID[id], word) || slices.Contains(stored, word) || mayNotLook && id != "" {
+		if slices.Contains(byID[id], word) || slices.Contains(stored, word) || lookupDenied && id != "" {
 			return []string{word}
 		}
 		return byID[word]
@@ -343,9 +343,9 @@ func (d deviceFinder) fullNames(ctx context.Context, f deviceField, items, store
 		case len(found) == 1:
 			all = append(all, found[0])
 		case unknown > 0: // it begins as a list of ids
-			return nil, f.unknown(words[unknown], mayNotLook)
+			return nil, f.unknown(words[unknown], lookupDenied)
 		default:
-			return nil, f.unknown(item, mayNotLook)
+			return nil, f.unknown(item, lookupDenied)
 		}
 	}
 	seen := map[string]bool{}
@@ -356,9 +356,9 @@ func (d deviceFinder) fullNames(ctx context.Context, f deviceField, items, store
 	}), nil
 }
 
-func (f deviceField) unknown(name string, mayNotLook bool) error {
+func (f deviceField) unknown(name string, lookupDenied bool) error {
 	switch {
-	case mayNotLook:
+	case lookupDenied:
 		return f.refuse("your role cannot look devices up, so write %.100q with its type, as TYPE:ID", name)
 	case f.Groups > 0 || f.Type:
 		return f.refuse("no device is called %.100q. Enter %s", name, f.takes())

@@ -62,7 +62,7 @@ func (s *server) disown(w http.ResponseWriter, r *http.Request) error {
 
 // A joinPage shows an invitation to whoever has its code.
 type joinPage struct {
-	Look look
+	Look guestBrand
 	people.Invited
 	Wrong string
 }
@@ -76,11 +76,11 @@ func (s *server) showInvited(w http.ResponseWriter, r *http.Request, status int,
 	if err != nil {
 		return badLink(err)
 	}
-	look, err := s.lookOf(r.Context(), x.Org)
+	guestBrand, err := s.guestBrandOf(r.Context(), x.Org)
 	if err != nil {
 		return err
 	}
-	return s.render(w, r, status, "join.html", joinPage{Invited: x, Wrong: wrong, Look: look})
+	return s.render(w, r, status, "join.html", joinPage{Invited: x, Wrong: wrong, Look: guestBrand})
 }
 
 // join accepts an invitation: as who is signed in in this browser, or as somebody new.

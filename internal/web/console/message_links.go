@@ -11,7 +11,7 @@ import (
 type linkPage struct {
 	letterPage
 	Title   string
-	Look    look
+	Look    guestBrand
 	Alarm   *alarm.LinkedAlarm // to acknowledge
 	Address string             // to confirm; without either, the page unsubscribes
 
@@ -34,7 +34,7 @@ func (s *server) messageLink(title string, act linkAction) func(http.ResponseWri
 			}
 		}
 		if p.verified {
-			if p.Look, err = s.lookOf(r.Context(), org); err != nil {
+			if p.Look, err = s.guestBrandOf(r.Context(), org); err != nil {
 				return err
 			}
 			if p.Look.Name, err = s.Brands.Name(r.Context(), org); optional(err) != nil {

@@ -83,7 +83,7 @@ func (s *server) routes() http.Handler {
 	mux.Handle("POST /disown/{code}", s.page(s.disown))
 	mux.Handle("GET /join/{code}", s.page(s.joinAsk))
 	mux.Handle("POST /join/{code}", s.page(s.join))
-	mux.Handle("GET /welcome", s.person(shows(s.showWelcome)))
+	mux.Handle("GET /welcome", s.person(shows(s.showFirstPassword)))
 	mux.Handle("POST /welcome", s.person(with(s.frame, s.choosePassword)))
 	mux.Handle("GET /sign-in/brand.css", s.page(s.guestStyle))
 	mux.Handle("GET /ack/{org}/{id}/{proof}", s.page(s.messageLink("Alarm", s.acknowledgeByLink)))

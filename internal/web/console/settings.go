@@ -19,7 +19,7 @@ type settingsPage struct {
 	frame
 	said
 	Colour string // of its brand; "": the default
-	Look   look
+	Look   guestBrand
 	Name   input
 	Mail   bool // the server sends e-mail
 	Admin  bool // of the installation
@@ -58,7 +58,7 @@ func (s *server) showSettings(w http.ResponseWriter, r *http.Request, actor iam.
 		return err
 	}
 	p.Colour = brand.Colour
-	if p.Look, err = s.lookOf(ctx, p.Org.ID); err != nil {
+	if p.Look, err = s.guestBrandOf(ctx, p.Org.ID); err != nil {
 		return err
 	}
 	p.Admin = actor.Admin

@@ -25,7 +25,7 @@ func (s *server) signInHelp(w http.ResponseWriter, r *http.Request) error {
 
 // A signInPage asks for the button, or says why the link does not work.
 type signInPage struct {
-	Look   look
+	Look   guestBrand
 	Ask    bool
 	Failed string // why the link does not work
 	Wrong  string // why the password does not
@@ -38,7 +38,7 @@ type signInPage struct {
 }
 
 func (s *server) showSignIn(w http.ResponseWriter, r *http.Request, status int, p signInPage) error {
-	p.Look, _ = s.lookOf(r.Context(), s.referencedOrg(r)) // KeepMQ's own will do
+	p.Look, _ = s.guestBrandOf(r.Context(), s.referencedOrg(r)) // KeepMQ's own will do
 	if r.URL.Query().Has("for") {
 		p.Look.remember(w)
 	}

@@ -14,27 +14,27 @@ import (
 )
 
 const (
-	tendEvery = 10 * time.Second
+	maintenanceInterval = 10 * time.Second
 	// failingAfter is how long a job must fail before its owner is alerted. The engine warns of a backlog that fills.
 	failingAfter = time.Minute
 )
 
-func (r *Runner) keepTending(ctx context.Context) {
-	tend := func(ctx context.Context) error {
-		r.Tend(ctx, time.Now())
+func (r *Runner) maintenanceLoop(ctx context.Context) {
+	maintain := func(ctx context.Context) error {
+		r.Maintain(ctx, time.Now())
 		return nil
 	}
-	background.Run(ctx, r.log, background.Job{Do: tend, Next: background.Aligned(tendEvery)})
+	background.Run(ctx, r.log, background.Job{Do: maintain, Next: background.Aligned(maintenanceInterval)})
 }
 
-// Tend stores the counts, raises the alerts that are due at now, and makes idle workers check their rights.
+// Maintain stores the counts, raises the alerts that are due at now, and makes idle workers check their rights.
 // Run calls it every few seconds.
-func (r *Runner) Tend(ctx context.Context, now time.Time) {
+func (r *Runner) Maintain(ctx context.Context, now time.Time) {
 	r.saveAllCounts(ctx)
 	for _, g := range r.all() {
 		job, parts := g.current()
 		for _, p := range parts {
-			if p.tend(ctx, tending{Now: now, TakeTurns: g.crowded.Load(), Saved: true}) && len(parts) > 1 {
+			if p.maintain(ctx, maintenance{Now: now, TakeTurns: g.crowded.Load(), Saved: true}) && len(parts) > 1 {
 				g.crowded.Store(true)
 			}
 		}
@@ -59,8 +59,8 @@ func (r *Runner) saveAllCounts(ctx context.Context) {
 	}
 }
 
-// tending holds the arguments of a worker's periodic maintenance.
-type tending struct {
+// maintenance holds the arguments of a worker's periodic maintenance.
+type maintenance struct {
 	Now       time.Time
 	TakeTurns bool
 	Saved     bool // control has called saveWorker; control of an earlier release does not
@@ -73,7 +73,7 @@ func (w *worker) save(ctx context.Context, _ none) (none, error) {
 	return none{}, nil
 }
 
-func (w *worker) tend(ctx context.Context, t tending) (crowded bool) {
+func (w *worker) maintain(ctx context.Context, t maintenance) (crowded bool) {
 	if !t.Saved {
 		_, _ = w.save(ctx, none{}) // it logs its errors
 	}

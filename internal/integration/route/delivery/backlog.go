@@ -141,16 +141,16 @@ const writeInterval = 200 * time.Millisecond
 
 // awaitBatch gives a batch time to fill. It also keeps a job whose rights take long to check from using a whole processor.
 func (w *worker) awaitBatch(ctx context.Context) {
-	const look = 250 * time.Millisecond
+	const checkInterval = 250 * time.Millisecond
 	kind := w.job.Kind
 	if w.control.Remote() || w.takesTurns.Load() {
 		sleep.For(ctx, time.Until(w.permitted.Add(writeInterval)))
 	}
-	for left := max(kind.BatchWait, min(4*w.prepared, look)); left > 0 && ctx.Err() == nil; left -= look {
-		if left > look && !w.worthWaiting(ctx) {
+	for left := max(kind.BatchWait, min(4*w.prepared, checkInterval)); left > 0 && ctx.Err() == nil; left -= checkInterval {
+		if left > checkInterval && !w.worthWaiting(ctx) {
 			return
 		}
-		sleep.For(ctx, min(left, look))
+		sleep.For(ctx, min(left, checkInterval))
 	}
 }
 

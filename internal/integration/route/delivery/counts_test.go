@@ -50,8 +50,8 @@ func TestCountsOfAllJobsShareACommit(t *testing.T) {
 		parts = append(parts, p)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		runner.Tend(t.Context(), time.Now())
-		runner.Tend(t.Context(), time.Now()) // nothing has changed
+		runner.Maintain(t.Context(), time.Now())
+		runner.Maintain(t.Context(), time.Now()) // nothing has changed
 	})
 	if n := db.commits.Load(); n != 1 {
 		t.Errorf("%d commits", n)

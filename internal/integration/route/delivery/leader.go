@@ -17,11 +17,11 @@ const (
 
 // The methods that control calls on a worker that has started.
 const (
-	getReport    worklink.Method[int, report]   = "job.report"
-	tendWorker   worklink.Method[tending, bool] = "job.tend"
-	saveWorker   worklink.Method[none, none]    = "job.save"
-	skipMessages worklink.Method[[]string, int] = "job.skip"
-	wakeWorker   worklink.Signal                = "job.wake"
+	getReport      worklink.Method[int, report]       = "job.report"
+	maintainWorker worklink.Method[maintenance, bool] = "job.tend"
+	saveWorker     worklink.Method[none, none]        = "job.save"
+	skipMessages   worklink.Method[[]string, int]     = "job.skip"
+	wakeWorker     worklink.Signal                    = "job.wake"
 )
 
 // An order holds the data that a worker needs to start, besides its job.
@@ -69,8 +69,8 @@ type leaderWorker struct {
 // Handle implements worklink.Worker.
 func (w *leaderWorker) Handle(mux *worklink.Mux) {
 	w.worker.Handle(mux)
-	tendWorker.Handle(mux, func(ctx context.Context, t tending) (bool, error) {
-		crowded := w.tend(ctx, t)
+	maintainWorker.Handle(mux, func(ctx context.Context, t maintenance) (bool, error) {
+		crowded := w.maintain(ctx, t)
 		return crowded, w.sendProgress(ctx)
 	})
 }

@@ -80,9 +80,9 @@ func (p *part) report(ctx context.Context, head int) report {
 	return r
 }
 
-// tend runs the periodic maintenance of one part, and reports whether the destination has no connection left for it.
-func (p *part) tend(ctx context.Context, t tending) (crowded bool) {
-	crowded, err := tendWorker.Call(ctx, p.slot.Worker(), t)
+// maintain runs the periodic maintenance of one part, and reports whether the destination has no connection left for it.
+func (p *part) maintain(ctx context.Context, t maintenance) (crowded bool) {
+	crowded, err := maintainWorker.Call(ctx, p.slot.Worker(), t)
 	if err != nil {
 		p.local.reportFailure(ctx, t.Now)
 	}

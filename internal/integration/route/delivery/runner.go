@@ -85,12 +85,12 @@ func (r *Runner) Await(ctx context.Context) { r.supervisor.Await(ctx) }
 func (r *Runner) Run(ctx context.Context) {
 	ctx, cancel := r.prolong(ctx)
 	defer cancel()
-	var tending sync.WaitGroup
-	tending.Go(func() { r.keepTending(ctx) })
+	var maintenance sync.WaitGroup
+	maintenance.Go(func() { r.maintenanceLoop(ctx) })
 	r.supervisor.Run(ctx, r.reconcile, func(err error) {
 		r.cfg.Log.Error("cannot start or stop routes; retrying", "err", err)
 	})
-	tending.Wait()
+	maintenance.Wait()
 	var releasing sync.WaitGroup
 	for _, g := range r.all() {
 		releasing.Go(func() { g.release(ctx) })

@@ -133,7 +133,7 @@ func (w *worker) assign(job *Job, version string) {
 // Handle implements worklink.Worker.
 func (w *worker) Handle(mux *worklink.Mux) {
 	getReport.Handle(mux, func(_ context.Context, head int) (report, error) { return w.report(head), nil })
-	tendWorker.Handle(mux, func(ctx context.Context, t tending) (bool, error) { return w.tend(ctx, t), nil })
+	maintainWorker.Handle(mux, func(ctx context.Context, t maintenance) (bool, error) { return w.maintain(ctx, t), nil })
 	saveWorker.Handle(mux, w.save)
 	skipMessages.Handle(mux, w.skipHead)
 	acceptChange.Handle(mux, w.accept)

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// patience is how many attempts a receiver gets before its error 500 is blamed on a message.
-	patience = 2
+	// attemptsBeforeBlame is how many attempts a receiver gets before its error 500 is blamed on a message.
+	attemptsBeforeBlame = 2
 	// maxMisses bounds how many messages in a row are tried alone on a receiver that answers 500.
 	maxMisses = 64
 	// steadyRequests is how many full requests must pass before a size that was too large is tried again.
@@ -35,9 +35,9 @@ type Poster struct {
 	Encode    func(*destination.Message) ([]byte, error)
 	BatchSize int // the most messages in a request
 
-	shrunk int  // in place of BatchSize, since a request was too large or too slow
-	steady int  // full requests that have passed since
-	picky  bool // the receiver has answered 500 to a message, and taken the next
+	shrunk         int  // in place of BatchSize, since a request was too large or too slow
+	steady         int  // full requests that have passed since
+	rejectsWith500 bool // the receiver has answered 500 to a message, and taken the next
 
 	// Of the batch that is being written.
 	answered map[string]*destination.Rejection // by ID; nil if the receiver has taken it
@@ -61,8 +61,8 @@ func (p *Poster) Write(ctx context.Context, b destination.Batch) error {
 		p.answered = map[string]*destination.Rejection{}
 	}
 	p.progress, p.misses, p.budget = false, 0, 0
-	if b.Refusals >= patience || p.picky {
-		p.budget = min(2*max(b.Refusals, patience), maxMisses)
+	if b.Refusals >= attemptsBeforeBlame || p.rejectsWith500 {
+		p.budget = min(2*max(b.Refusals, attemptsBeforeBlame), maxMisses)
 	}
 	for parts := p.unanswered(b.Messages); len(parts) > 0; {
 		n := min(len(parts), cmp.Or(p.shrunk, p.BatchSize))
@@ -112,7 +112,7 @@ func (p *Poster) unanswered(messages []destination.Message) (parts []Part) {
 // send returns nil once each part is taken or refused.
 func (p *Poster) send(ctx context.Context, parts []Part) error {
 	if p.misses > p.budget { // the receiver seems to be broken
-		p.picky = false
+		p.rejectsWith500 = false
 		p.note(parts, p.failure)
 		return nil
 	}
@@ -173,7 +173,7 @@ func (p *Poster) note(parts []Part, r *destination.Rejection) {
 
 func (p *Poster) taken(parts []Part) {
 	p.note(parts, nil)
-	p.picky = p.picky || p.misses > 0
+	p.rejectsWith500 = p.rejectsWith500 || p.misses > 0
 	p.misses = 0
 	if p.shrunk == 0 || len(parts) < p.shrunk {
 		return

@@ -36,8 +36,8 @@ const (
 	insertBytes    = 4 << 20
 	// fewMessages is the size of a batch in which one of them may be what exceeds a limit.
 	fewMessages = 4
-	// goodbyeTime bounds the attempt to tell the server that the session ends.
-	goodbyeTime = 100 * time.Millisecond
+	// closeTimeout bounds the attempt to tell the server that the session ends.
+	closeTimeout = 100 * time.Millisecond
 )
 
 var errUnexpectedAnswer = errs.E(errs.Unavailable, "the server's answer is not what PostgreSQL 12 or later would give")
@@ -310,7 +310,7 @@ func (w *writer) explain(err error) error {
 // Close is part of destination.Destination.
 func (w *writer) Close() error {
 	if w.conn != nil {
-		cut := time.AfterFunc(goodbyeTime, w.dialer.Close)
+		cut := time.AfterFunc(closeTimeout, w.dialer.Close)
 		defer cut.Stop()
 		_ = w.conn.Close(context.Background()) // it only spares the server a line in its log
 	}

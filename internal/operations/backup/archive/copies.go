@@ -21,15 +21,15 @@ func (a Archive) either(name string, read func(name string) error) error {
 	if IsLost(second) && !errors.Is(second, errMissing) {
 		a.Faults.add(copyOf(name), true)
 	}
-	err := leastFinal(first, second)
+	err := mostRecoverable(first, second)
 	if IsLost(first) {
 		a.Faults.add(name, err != nil)
 	}
 	return err
 }
 
-// leastFinal returns the error of the copy that is more likely to become readable again.
-func leastFinal(first, second error) error {
+// mostRecoverable returns the error of the copy that is more likely to become readable again.
+func mostRecoverable(first, second error) error {
 	switch {
 	case second == nil:
 		return nil

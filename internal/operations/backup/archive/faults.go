@@ -60,7 +60,7 @@ func (a Archive) MarkFaults(ctx context.Context) error {
 		if !isChunk(name) {
 			continue
 		}
-		if err := a.Put(ctx, name+suspect, nil); err != nil {
+		if err := a.Put(ctx, name+damagedSuffix, nil); err != nil {
 			return err
 		}
 	}

@@ -71,7 +71,7 @@ func TestIncrementalStream(t *testing.T) {
 		{"more records", func() { source.revisions = append(source.revisions, 0, 0) }, false},
 		{"a lost chunk", func() { delete(f.files, middle()) }, false},
 		{"a lost copy", func() { delete(f.files, copyOf(middle())) }, false},
-		{"a damaged chunk", func() { f.files[middle()], f.files[middle()+suspect] = nil, nil }, false},
+		{"a damaged chunk", func() { f.files[middle()], f.files[middle()+damagedSuffix] = nil, nil }, false},
 		{"an interrupted backup", func() {
 			source.revisions[30]++
 			source.failAt = len(source.revisions) - 1

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// suspect ends the name of a note beside a chunk that failed its checksum.
-const suspect = ".damaged"
+// damagedSuffix ends the name of a note beside a chunk that failed its checksum.
+const damagedSuffix = ".damaged"
 
 // One run of a scheduled Scrub reads a share of the objects, within these bounds. With two
 // backups a day, a round takes a month at most, up to about 300 GiB.
@@ -119,7 +119,7 @@ func (a Archive) inventory(ctx context.Context) (names []string, stored map[stri
 			}
 			maps.Copy(stored, found)
 			for name := range found {
-				if !strings.HasSuffix(name, suspect) && !slices.Contains(deleted, part) {
+				if !strings.HasSuffix(name, damagedSuffix) && !slices.Contains(deleted, part) {
 					names = append(names, path.Join(dir, part, path.Base(name)))
 				}
 			}
@@ -150,7 +150,7 @@ func (s *Scrub) check(ctx context.Context, a Archive, name string, stored map[st
 	}
 	for bad, cause := range failures {
 		neverCopied := bad != name && !copied && errors.Is(cause, errMissing)
-		toMark := isChunk(bad) && !stored[bad+suspect]
+		toMark := isChunk(bad) && !stored[bad+damagedSuffix]
 		if intact != nil && !neverCopied || intact == nil && toMark {
 			s.Found = append(s.Found, Fault{cause, intact != nil})
 		}
@@ -158,7 +158,7 @@ func (s *Scrub) check(ctx context.Context, a Archive, name string, stored map[st
 		if intact != nil && s.Repair {
 			err = a.put(ctx, bad, intact)
 		} else if toMark {
-			err = a.Put(ctx, bad+suspect, nil)
+			err = a.Put(ctx, bad+damagedSuffix, nil)
 		}
 		if err != nil {
 			return err

@@ -83,7 +83,7 @@ func (s survey) chunk(ctx context.Context, name string) error {
 	if !s.stored[name] {
 		return fmt.Errorf("%s %w", name, errMissing)
 	}
-	if !s.stored[name+suspect] {
+	if !s.stored[name+damagedSuffix] {
 		return nil
 	}
 	return s.once(name, func() error {

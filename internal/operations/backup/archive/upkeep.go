@@ -103,7 +103,7 @@ func (a Archive) addNeeds(ctx context.Context, t time.Time, needed map[string]bo
 	}
 	for _, part := range x.Parts {
 		for _, c := range part.Chunks {
-			needed[c], needed[c+suspect] = true, true
+			needed[c], needed[c+damagedSuffix] = true, true
 		}
 	}
 	return err

@@ -144,7 +144,7 @@ func (w *Writer) writePart(ctx context.Context, name string, about any, streams 
 
 // isIntact reports whether stored has an object, and no note that it is bad.
 func isIntact(stored map[string]bool, object string) bool {
-	return stored[object] && !stored[object+suspect]
+	return stored[object] && !stored[object+damagedSuffix]
 }
 
 // ensure stores the current chunk as object, unless stored has it and it is not known to be bad.
@@ -156,13 +156,13 @@ func (w *Writer) ensure(ctx context.Context, stored map[string]bool, stream, obj
 		return err
 	}
 	stored[object] = true
-	if stored[object+suspect] {
+	if stored[object+damagedSuffix] {
 		if err := w.uploads.wait(); err != nil {
 			return err
 		}
 		// A note that stays costs one upload per backup. Prune reports deletions that fail.
-		_ = w.Delete(ctx, object+suspect)
-		delete(stored, object+suspect)
+		_ = w.Delete(ctx, object+damagedSuffix)
+		delete(stored, object+damagedSuffix)
 	}
 	return nil
 }

@@ -83,13 +83,13 @@ func (c client) Delete(ctx context.Context, name string) error {
 
 func (c client) Close() error { return c.conn.Close() }
 
-// A visit is the server's end of one Open.
-type visit struct {
+// A placeSession is the server's end of one Open.
+type placeSession struct {
 	mu    sync.Mutex // a place takes one call at a time
 	place place.Place
 }
 
-func handle[In, Out any](v *visit, mux *rpc.Mux, m rpc.Method[In, Out], fn func(context.Context, In) (Out, error)) {
+func handle[In, Out any](v *placeSession, mux *rpc.Mux, m rpc.Method[In, Out], fn func(context.Context, In) (Out, error)) {
 	m.Handle(mux, func(ctx context.Context, in In) (out Out, _ error) {
 		v.mu.Lock()
 		defer v.mu.Unlock()
@@ -103,7 +103,7 @@ func handle[In, Out any](v *visit, mux *rpc.Mux, m rpc.Method[In, Out], fn func(
 // Serve serves one Open until nc closes.
 func Serve(ctx context.Context, nc net.Conn) {
 	life, cancel := context.WithCancel(ctx)
-	v, m := new(visit), new(rpc.Mux)
+	v, m := new(placeSession), new(rpc.Mux)
 	handle(v, m, open, func(_ context.Context, a place.Access) (none, error) {
 		p, err := place.Open(life, a)
 		if err == nil {

@@ -285,7 +285,7 @@ func (l *loop) endWith(s *session, c engine.Close) {
 	}
 	if s.cursor.count > 0 {
 		l.key = numberKey(l.key[:0], keyGarbage, o.id, s.number)
-		l.building.set(l.key, bequestOf(s).append(nil))
+		l.building.set(l.key, handoverScopeOf(s).append(nil))
 		l.building.ended = append(l.building.ended, s)
 	}
 }

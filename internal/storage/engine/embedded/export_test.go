@@ -228,7 +228,7 @@ func (e *Engine) FindGarbage(t *testing.T) (finish func()) {
 		t.Fatal("no ended session:", err)
 	}
 	return func() {
-		op, err := s.readGarbage(key, parseBequest(value), mark)
+		op, err := s.readGarbage(key, parseHandoverScope(value), mark)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -23,7 +23,7 @@ func (s *sweeper) garbage() (progress, error) {
 		if err != nil || key == nil {
 			return outcome, err
 		}
-		op, err := s.readGarbage(key, parseBequest(value), mark)
+		op, err := s.readGarbage(key, parseHandoverScope(value), mark)
 		if err != nil {
 			return outcome, err
 		}
@@ -54,15 +54,15 @@ func (s *sweeper) nextGarbage(from []byte) (key, value []byte, err error) {
 	return key, value, nil
 }
 
-// A remnant is an entry, or a pack of them, in the queue of an ended session.
-type remnant struct {
+// A garbageEntry is an entry, or a pack of them, in the queue of an ended session.
+type garbageEntry struct {
 	key    []byte
 	meta   meta
 	parcel parcel // has no message unless the entry goes to another member
 }
 
 // readGarbage reads a chunk of the queue of an ended session.
-func (s *sweeper) readGarbage(key []byte, b bequest, mark int64) (*bury, error) {
+func (s *sweeper) readGarbage(key []byte, b handoverScope, mark int64) (*garbageRemoval, error) {
 	k, err := parseKey(key)
 	if err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func (s *sweeper) readGarbage(key []byte, b bequest, mark int64) (*bury, error) 
 	if err != nil {
 		return nil, err
 	}
-	op := &bury{waiter: newWaiter(), o: o, mark: mark, key: key, session: k.number}
+	op := &garbageRemoval{waiter: newWaiter(), o: o, mark: mark, key: key, session: k.number}
 	if len(b.groups) > 0 {
 		if err := o.fetchKey(s.ctx); err != nil {
 			s.e.log.Debug("cannot hand over the shared messages of an ended session; retrying", "org", o.name, "err", err)
@@ -86,7 +86,7 @@ func (s *sweeper) readGarbage(key []byte, b bequest, mark int64) (*bury, error) 
 	}
 	var size int64
 	for it.First(); it.Valid() && len(op.found) < sweepChunk && size < sweepChunkBytes; it.Next() {
-		r := o.readRemnant(s.ctx, it, b)
+		r := o.readGarbageEntry(s.ctx, it, b)
 		if r.parcel.message != nil {
 			size += r.meta.size
 		}
@@ -99,9 +99,9 @@ func (s *sweeper) readGarbage(key []byte, b bequest, mark int64) (*bury, error) 
 	return op, nil
 }
 
-// readRemnant reads the entry at an iterator. A damaged entry is removed like any other, and a pack needs nothing else.
-func (o *org) readRemnant(ctx context.Context, it *pebble.Iterator, b bequest) remnant {
-	r := remnant{key: slices.Clone(it.Key())}
+// readGarbageEntry reads the entry at an iterator. A damaged entry is removed like any other, and a pack needs nothing else.
+func (o *org) readGarbageEntry(ctx context.Context, it *pebble.Iterator, b handoverScope) garbageEntry {
+	r := garbageEntry{key: slices.Clone(it.Key())}
 	value, _ := it.ValueAndErr() // Close returns the error, too
 	entry, err := parseEntry(value)
 	if err != nil {
@@ -122,20 +122,20 @@ func (o *org) readRemnant(ctx context.Context, it *pebble.Iterator, b bequest) r
 	return r
 }
 
-// bury removes a chunk of the queue of an ended session.
-type bury struct {
+// garbageRemoval removes a chunk of the queue of an ended session.
+type garbageRemoval struct {
 	waiter
 	o       *org
 	mark    int64 // of the engine's wipes, before key and found were read
 	key     []byte
 	session uint64
-	found   []remnant
+	found   []garbageEntry
 	last    bool // the queue has nothing after found
 
 	progress progress // taskDone unless the sweeper is to come back later
 }
 
-func (c *bury) run(l *loop) {
+func (c *garbageRemoval) run(l *loop) {
 	defer l.after(c)
 	if l.e.wipes.since(c.mark) {
 		return // the sweeper reads again, once the wipe is committed
@@ -167,7 +167,7 @@ func (c *bury) run(l *loop) {
 }
 
 // handOver reports false if a parcel has to wait.
-func (c *bury) handOver(l *loop, h *handover, p parcel) bool {
+func (c *garbageRemoval) handOver(l *loop, h *handover, p parcel) bool {
 	if c.o.importing.Load() || c.o.layout.Load().Paused {
 		return false
 	}

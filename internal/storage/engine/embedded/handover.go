@@ -167,17 +167,17 @@ func (t *memoryHandover) step(ctx context.Context) (progress, error) {
 	return taskDone, err
 }
 
-// A bequest is the value of a garbage key. It says which entries of the ended session's queue go to
+// A handoverScope is the value of a garbage key. It says which entries of the ended session's queue go to
 // other members. Earlier releases do not read it, and remove the whole queue.
-type bequest struct {
+type handoverScope struct {
 	sent   engine.Offset // entries up to here may have been sent
 	groups map[groupKey]bool
 }
 
-// bequestOf returns the value of the garbage key for a session that has just left its groups.
-func bequestOf(s *session) bequest {
+// handoverScopeOf returns the value of the garbage key for a session that has just left its groups.
+func handoverScopeOf(s *session) handoverScope {
 	s.mu.Lock()
-	b := bequest{sent: s.sent, groups: map[groupKey]bool{}}
+	b := handoverScope{sent: s.sent, groups: map[groupKey]bool{}}
 	s.mu.Unlock()
 	ranOut := s.expiry == 0 || !s.closed.IsZero() && s.o.e.now().Sub(s.closed) >= s.expiry
 	for key := range s.groups {
@@ -188,7 +188,7 @@ func bequestOf(s *session) bequest {
 	return b
 }
 
-func (b bequest) append(dst []byte) []byte {
+func (b handoverScope) append(dst []byte) []byte {
 	dst = append(dst, recordVersion)
 	if len(b.groups) == 0 {
 		return dst
@@ -200,11 +200,11 @@ func (b bequest) append(dst []byte) []byte {
 	return dst
 }
 
-// parseBequest returns as much of a garbage key's value as it can read.
-func parseBequest(value []byte) bequest {
+// parseHandoverScope returns as much of a garbage key's value as it can read.
+func parseHandoverScope(value []byte) handoverScope {
 	r := reader{b: value}
 	r.version()
-	b := bequest{sent: engine.Offset(r.uvarint()), groups: map[groupKey]bool{}}
+	b := handoverScope{sent: engine.Offset(r.uvarint()), groups: map[groupKey]bool{}}
 	for len(r.b) >= len(groupKey{}) {
 		b.groups[groupKey(r.take(len(groupKey{})))] = true
 	}
@@ -213,7 +213,7 @@ func parseBequest(value []byte) bequest {
 
 // passesOn reports whether an entry goes to another member. An entry with QoS 2 that the client may have
 // received must not [MQTT-4.8.2-5].
-func (b bequest) passesOn(offset engine.Offset, e *entryRecord) bool {
+func (b handoverScope) passesOn(offset engine.Offset, e *entryRecord) bool {
 	return b.groups[e.group] && !e.released && (e.qos == 1 || offset > b.sent)
 }
 

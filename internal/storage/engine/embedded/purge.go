@@ -150,22 +150,22 @@ func (p *purge) check(l *loop, h *handover, w *walk) (done bool, _ error) {
 	if !declined && s.recipient.Load().permits(m.From, m.Topic) != forbidden {
 		return true, nil
 	}
-	var heir *member
+	var nextMember *member
 	if g := s.o.groups[entry.group]; g != nil {
-		heir, _ = g.choose(m, nil)
+		nextMember, _ = g.choose(m, nil)
 	}
 	switch {
-	case heir == nil && !p.all && !declined:
+	case nextMember == nil && !p.all && !declined:
 		return true, nil
-	case heir != nil && !heir.queues(m) && !h.hasRoom(heir.s, m):
+	case nextMember != nil && !nextMember.queues(m) && !h.hasRoom(nextMember.s, m):
 		return false, nil
 	case !s.withdraw(w.offset, entry.qos):
 		return true, nil
-	case heir == nil && declined: // it is withheld, as its holder would have done
-	case heir == nil:
+	case nextMember == nil && declined: // it is withheld, as its holder would have done
+	case nextMember == nil:
 		s.note(fullCount, quota.Dropped, 1)
 	default:
-		l.giveTo(heir, parcel{group: entry.group, message: m, number: entry.message})
+		l.giveTo(nextMember, parcel{group: entry.group, message: m, number: entry.message})
 	}
 	l.erase(s, w.offset, entry.meta)
 	return true, nil

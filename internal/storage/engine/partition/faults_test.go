@@ -240,7 +240,7 @@ func TestClaimInALongPauseIsRefusedLate(t *testing.T) {
 		if err := r.Repartition(t.Context(), testOrg, 5, siteKey); !errors.Is(err, errCrash) {
 			t.Fatalf("got %v", err)
 		}
-		time.Sleep(2 * pausePatience)
+		time.Sleep(2 * maxPauseWait)
 		began := time.Now()
 		if _, err := tryConnect(r, claimOf("a")); !errors.Is(err, engine.ErrLayout) || time.Since(began) < refusalDelay {
 			t.Errorf("got %v after %v", err, time.Since(began))

@@ -14,13 +14,13 @@ const (
 	layoutLease = time.Second
 	// pausePoll is how often to check for the end of a pause.
 	pausePoll = 100 * time.Millisecond
-	// pausePatience is the time from the start of a pause in which claims and messages wait instead of being refused.
-	pausePatience = 5 * time.Second
+	// maxPauseWait is the time from the start of a pause in which claims and messages wait instead of being refused.
+	maxPauseWait = 5 * time.Second
 	// refusalDelay is how long later claims wait. Clients that try again at once would take the CPU time that the change needs.
 	refusalDelay = 4 * time.Second
-	// publishPatience is how long a message waits for the layout to be fetched. firstPatience applies instead if none is cached.
-	publishPatience = 250 * time.Millisecond
-	firstPatience   = 2 * time.Second
+	// publishLayoutTimeout is how long a message waits for the layout to be fetched. firstLayoutTimeout applies instead if none is cached.
+	publishLayoutTimeout = 250 * time.Millisecond
+	firstLayoutTimeout   = 2 * time.Second
 )
 
 // known is the cached layout of an organisation. Goroutines may overwrite each other's entries, which only causes another fetch.
@@ -114,9 +114,9 @@ func (e *Engine) unchanged(ctx context.Context, org auth.OrgID, before engine.La
 	return now.Check(before.Version)
 }
 
-// isLongPause reports whether a pause has outlasted pausePatience. A Version is the time at which its pause began.
+// isLongPause reports whether a pause has outlasted maxPauseWait. A Version is the time at which its pause began.
 func isLongPause(layout engine.Layout) bool {
-	return layout.Paused && time.Since(time.UnixMilli(int64(layout.Version))).Abs() > pausePatience
+	return layout.Paused && time.Since(time.UnixMilli(int64(layout.Version))).Abs() > maxPauseWait
 }
 
 // awaitLayout waits out the beginning of a pause.
@@ -136,11 +136,11 @@ func (e *Engine) layoutForPublish(ctx context.Context, m *engine.Message) engine
 	if !k.layout.Paused && (time.Since(k.confirmed) < e.leaseOn(k.layout) || time.Since(k.failed) < e.lease) {
 		return k.layout
 	}
-	patience := publishPatience
+	layoutTimeout := publishLayoutTimeout
 	if k.confirmed.IsZero() {
-		patience = firstPatience
+		layoutTimeout = firstLayoutTimeout
 	}
-	asking, cancel := context.WithTimeout(ctx, patience)
+	asking, cancel := context.WithTimeout(ctx, layoutTimeout)
 	defer cancel()
 	layout, err := e.layoutNear(asking, m.Org, func(l engine.Layout) int { return l.Of(m.Topic.String()) })
 	if err != nil && !layout.Paused {

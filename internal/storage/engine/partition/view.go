@@ -126,7 +126,7 @@ func (s *independent) Publish(ctx context.Context, m *engine.Message, packetID u
 // Read implements engine.Session. It holds entries back while another partition has some of an earlier layout.
 func (s *independent) Read(ctx context.Context, after engine.Offset, dst []engine.Entry) ([]engine.Entry, error) {
 	if s.state.Waits && !s.resting.Load() {
-		if err := s.lookAtOthers(ctx); err != nil {
+		if err := s.checkOtherPartitions(ctx); err != nil {
 			return dst, err
 		}
 	}
@@ -139,8 +139,8 @@ func (s *independent) Read(ctx context.Context, after engine.Offset, dst []engin
 	return append(dst, entries...), err
 }
 
-// lookAtOthers finds how far the session may read. If it must go on waiting, its sink is woken later.
-func (s *independent) lookAtOthers(ctx context.Context) error {
+// checkOtherPartitions finds how far the session may read. If it must go on waiting, its sink is woken later.
+func (s *independent) checkOtherPartitions(ctx context.Context) error {
 	parts, err := s.view.inspectParts(ctx, s.view.assumed, s.claim.ID)
 	if errs.CodeOf(err) == errs.NotFound {
 		return engine.ErrLost

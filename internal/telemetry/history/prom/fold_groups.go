@@ -100,7 +100,7 @@ func (g *groups) add(set []labels.Label, samples []promql.FPoint) error {
 }
 
 func (g *groups) rank(into *group, set []labels.Label, samples []promql.FPoint) error {
-	var series *contender
+	var series *rankedSeries
 	bytes := 0
 	for _, p := range samples {
 		r := &into.rankings[(p.T-g.first)/g.step]
@@ -110,7 +110,7 @@ func (g *groups) rank(into *group, set []labels.Label, samples []promql.FPoint) 
 			continue
 		}
 		if series == nil {
-			series = &contender{Series: promql.Series{Metric: labels.New(set...)}}
+			series = &rankedSeries{Series: promql.Series{Metric: labels.New(set...)}}
 			bytes += series.bytes()
 		}
 		series.places++
@@ -206,17 +206,17 @@ func (c *cell) result(op parser.ItemType) float64 {
 	return c.value
 }
 
-// A contender is a series that has a place in some rankings.
-type contender struct {
+// A rankedSeries is a series that has a place in some rankings.
+type rankedSeries struct {
 	promql.Series
 	places int
 }
 
-func (c *contender) bytes() int { return seriesBytes + int(c.Metric.ByteSize()) }
+func (c *rankedSeries) bytes() int { return seriesBytes + int(c.Metric.ByteSize()) }
 
 type ranked struct {
 	score  float64
-	series *contender
+	series *rankedSeries
 }
 
 // A ranking is a heap with the worst place first. NaN is worse than any number.

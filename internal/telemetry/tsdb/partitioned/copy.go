@@ -51,8 +51,8 @@ func (d *Database) copySome(ctx context.Context, o *org, from *tsdb.Store, curso
 // format, and those of a salvage name their channels last. Nothing is replaced until all are read.
 func (d *Database) Import(ctx context.Context, id auth.OrgID, records tsdb.Records) (err error) {
 	o := d.org(id)
-	o.tending.Lock()
-	defer o.tending.Unlock()
+	o.maintaining.Lock()
+	defer o.maintaining.Unlock()
 	o.writing.Lock()
 	defer o.writing.Unlock()
 	if len(d.links()) == 0 {
@@ -75,7 +75,7 @@ func (d *Database) Import(ctx context.Context, id auth.OrgID, records tsdb.Recor
 	return d.replace(ctx, o, temporary)
 }
 
-// replace replaces the history of an organisation by the history in a store. The caller holds tending and writing.
+// replace replaces the history of an organisation by the history in a store. The caller holds maintaining and writing.
 func (d *Database) replace(ctx context.Context, o *org, from *tsdb.Store) error {
 	if err := d.RefreshKeys(ctx, o.id); err != nil { // a restore can bring other keys
 		return err

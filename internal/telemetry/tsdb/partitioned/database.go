@@ -28,9 +28,9 @@ import (
 )
 
 const (
-	defaultPatience  = 15 * time.Second
-	stoppingPatience = 3 * time.Second // of all calls together
-	defaultShipment  = 2 << 20
+	defaultTimeout  = 15 * time.Second
+	stoppingTimeout = 3 * time.Second // of all calls together
+	defaultShipment = 2 << 20
 )
 
 // A Config is what a Database works with. All fields are required except the last three.
@@ -50,8 +50,8 @@ type Config struct {
 	Ring    *keyring.Ring
 	Log     *slog.Logger
 
-	// Patience is how long a call waits for a partition that is unreachable.
-	Patience time.Duration
+	// Timeout is how long a call waits for a partition that is unreachable.
+	Timeout time.Duration
 	// Stopping is closed when control begins to stop. Its successor must not wait for a partition that is away.
 	Stopping <-chan struct{}
 	// ShipmentBytes is about how much is copied in one step.
@@ -77,7 +77,7 @@ type Database struct {
 type org struct {
 	id auth.OrgID
 
-	tending sync.Mutex // keeps Expire apart from a copy; taken before writing
+	maintaining sync.Mutex // keeps Expire apart from a copy; taken before writing
 
 	writing  sync.Mutex    // held during each change of readings or the cursor; guards the two fields below
 	statuses []tsdb.Status // by partition; a cache
@@ -103,10 +103,10 @@ func Open(ctx context.Context, c Config) (*Database, error) {
 	d.tasks.Go(func() {
 		select {
 		case <-c.Stopping:
-			sleep.For(d.life, stoppingPatience)
+			sleep.For(d.life, stoppingTimeout)
 		case <-d.life.Done():
 		}
-		d.impatient.Store(true)
+		d.stopTimedOut.Store(true)
 	})
 	d.tasks.Go(d.stayConnected)
 	return d, nil

@@ -64,7 +64,7 @@ func TestDeposedPartitionGivesNoAnswer(t *testing.T) {
 	t.Parallel()
 	ctx, r := t.Context(), newRig(t, newRing(t), 3, 0)
 	add(t, r, fleet(30, 1))
-	r.cfg.Patience = time.Millisecond
+	r.cfg.Timeout = time.Millisecond
 	away := r.linkOf(nameOf(0).Source).index
 	r.groups[away].deposed.Store(true)
 	failed := map[string]error{}
@@ -81,7 +81,7 @@ func TestDeposedPartitionGivesNoAnswer(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	r.cfg.Patience = defaultPatience
+	r.cfg.Timeout = defaultTimeout
 	for i := range 30 {
 		if source := nameOf(i).Source; r.linkOf(source).index != away {
 			_, err := r.Names(ctx, testOrg, source)

@@ -20,18 +20,18 @@ const retryPause = 20 * time.Millisecond
 
 // A caller holds the links of a Database or of Writers.
 type caller struct {
-	cfg       Config
-	mux       rpc.Mux // what the partitions may call
-	life      context.Context
-	stop      context.CancelFunc
-	impatient atomic.Bool // stoppingPatience is over
+	cfg          Config
+	mux          rpc.Mux // what the partitions may call
+	life         context.Context
+	stop         context.CancelFunc
+	stopTimedOut atomic.Bool // stoppingTimeout is over
 
 	linking sync.Mutex // guards linked
 	linked  []*link
 }
 
 func newCaller(ctx context.Context, cfg Config) *caller {
-	cfg.Patience = cmp.Or(cfg.Patience, defaultPatience)
+	cfg.Timeout = cmp.Or(cfg.Timeout, defaultTimeout)
 	c := &caller{cfg: cfg}
 	c.life, c.stop = context.WithCancel(ctx)
 	return c
@@ -100,11 +100,11 @@ func (l *link) open(ctx context.Context) (*rpc.Conn, error) {
 	return conn, err
 }
 
-// retry calls try until the partition answers. It gives up when the partition has been unreachable for Config.Patience.
+// retry calls try until the partition answers. It gives up when the partition has been unreachable for Config.Timeout.
 // Later calls then make one attempt each, so that a client which retries does not wait that long again.
 func (l *link) retry(ctx context.Context, try func(*rpc.Conn) error) error {
 	var deadline time.Time
-	if last := l.gaveUp.Load(); last != nil && time.Since(*last) < l.from.cfg.Patience {
+	if last := l.gaveUp.Load(); last != nil && time.Since(*last) < l.from.cfg.Timeout {
 		deadline = *last
 	}
 	for pause := retryPause; ; pause = min(2*pause, 10*retryPause) {
@@ -119,14 +119,14 @@ func (l *link) retry(ctx context.Context, try func(*rpc.Conn) error) error {
 			l.gaveUp.Store(nil)
 			return err
 		}
-		if deadline.IsZero() || time.Since(began) > defaultPatience { // a long stream may meet several elections
-			deadline = time.Now().Add(l.from.cfg.Patience)
+		if deadline.IsZero() || time.Since(began) > defaultTimeout { // a long stream may meet several elections
+			deadline = time.Now().Add(l.from.cfg.Timeout)
 		}
 		late := time.Now().After(deadline)
 		if late {
 			l.gaveUp.Store(new(time.Now()))
 		}
-		if late || l.from.impatient.Load() || !sleep.For(ctx, pause) {
+		if late || l.from.stopTimedOut.Load() || !sleep.For(ctx, pause) {
 			why := fmt.Sprintf("partition %d of the history is unavailable (see keepmq cluster status): %s", l.index, errs.Message(err))
 			return errs.Wrap(errs.Unavailable, errors.Join(err, ctx.Err()), why)
 		}

@@ -81,8 +81,8 @@ func (d *Database) moveStep(ctx context.Context, o *org) (done bool, err error) 
 	if _, err := callAll(ctx, d.caller, callJournalSize, request{}); err != nil {
 		return false, err
 	}
-	o.tending.Lock()
-	defer o.tending.Unlock()
+	o.maintaining.Lock()
+	defer o.maintaining.Unlock()
 	o.writing.Lock()
 	defer o.writing.Unlock()
 	cursor, err := d.cursor(o)

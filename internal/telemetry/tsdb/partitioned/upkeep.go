@@ -112,8 +112,8 @@ func (d *Database) Flush(ctx context.Context, id auth.OrgID) error {
 // Expire implements tsdb.Database. It only flushes an organisation that is being moved, so that its two copies stay equal.
 func (d *Database) Expire(ctx context.Context, id auth.OrgID, keep tsdb.Retention, now time.Time) error {
 	o := d.org(id)
-	o.tending.Lock()
-	defer o.tending.Unlock()
+	o.maintaining.Lock()
+	defer o.maintaining.Unlock()
 	cursor, err := d.cursor(o)
 	if err != nil {
 		return err

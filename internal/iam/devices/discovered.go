@@ -11,10 +11,10 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// RegisterSighted creates devices that a mapping has discovered in topics, in one transaction. The Maker of each
+// RegisterDiscovered creates devices that a mapping has discovered in topics, in one transaction. The Maker of each
 // is the client that published for it. Nobody knows a new device's token until it is rotated. A device that
 // already exists is not changed. It checks no permission or limit.
-func (r *Service) RegisterSighted(ctx context.Context, org auth.OrgID, all []records.Device) error {
+func (r *Service) RegisterDiscovered(ctx context.Context, org auth.OrgID, all []records.Device) error {
 	return r.core.ChangeMany(iam.ForOrg(ctx, org), iam.Actor{}, func(tx *store.Tx) ([]iam.Effect, error) {
 		var did []iam.Effect
 		for _, d := range all {
@@ -26,7 +26,7 @@ func (r *Service) RegisterSighted(ctx context.Context, org auth.OrgID, all []rec
 				continue
 			}
 			d.Org = org
-			made, err := r.insertFrom(ctx, tx, d, tokens.Fresh{Token: tokens.NewToken()}, sighted)
+			made, err := r.insertFrom(ctx, tx, d, tokens.Fresh{Token: tokens.NewToken()}, discovered)
 			if code := errs.CodeOf(err); code == errs.NotFound || code == errs.Invalid {
 				continue // its type was deleted, or its name was taken, meanwhile
 			}

@@ -10,15 +10,15 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/people"
 )
 
-// A welcomePage asks somebody who has just accepted an invitation for a password.
-type welcomePage struct {
+// A firstPasswordPage asks somebody who has just accepted an invitation for a password.
+type firstPasswordPage struct {
 	said
-	Look        look
+	Look        guestBrand
 	Email       string
 	Unconfirmed bool // a code is on its way there
 }
 
-func (s *server) showWelcome(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) error {
+func (s *server) showFirstPassword(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) error {
 	ctx := r.Context()
 	me, err := s.registry.People.Person(ctx, actor, actor.Principal.ID)
 	if err != nil {
@@ -38,11 +38,11 @@ func (s *server) showWelcome(w http.ResponseWriter, r *http.Request, actor iam.A
 	if err != nil {
 		return err
 	}
-	p := welcomePage{said: what, Email: me.Email}
+	p := firstPasswordPage{said: what, Email: me.Email}
 	if pending != nil {
 		p.Email, p.Unconfirmed = pending.Email, true
 	}
-	if p.Look, err = s.lookOf(ctx, f.Org.ID); err != nil {
+	if p.Look, err = s.guestBrandOf(ctx, f.Org.ID); err != nil {
 		return err
 	}
 	return s.render(w, r, p.status(), "welcome.html", p)
@@ -54,11 +54,11 @@ func (s *server) choosePassword(w http.ResponseWriter, r *http.Request, actor ia
 			if errors.Is(err, people.ErrMembershipMoved) {
 				return s.showMoved(w, r)
 			}
-			return showRefusal(w, r, actor, err, s.showWelcome, said{})
+			return showRefusal(w, r, actor, err, s.showFirstPassword, said{})
 		}
 	}
 	if err := s.registry.People.SetFirstPassword(r.Context(), actor, secret.String{}, secret.New(r.PostFormValue("password"))); err != nil {
-		return showRefusal(w, r, actor, err, s.showWelcome, said{})
+		return showRefusal(w, r, actor, err, s.showFirstPassword, said{})
 	}
 	return redirect(w, r, firstPage(f))
 }
