@@ -5,11 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/time/rate"
 
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/secret"
@@ -233,4 +237,106 @@ func (x *clusterCommands) recover() *cobra.Command {
 	c.Flags().BoolVar(&sure, "others-are-gone", false, "confirm that the other nodes will never run again")
 	c.Flags().BoolVar(&later, "at-next-start", false, "ask the running node to recover when it next starts, as in a container")
 	return c
+}
+
+func (x *clusterCommands) drillStandby() *cobra.Command {
+	return &cobra.Command{
+		Use: "drill REGION", Short: "Check that the standby could take over, without disturbing the primary", Args: args(1, 1),
+		Long: "A node of the standby opens copies of its region's data with its own master key and configuration, reads everything,\n" +
+			"and deletes the copies. Replication goes on meanwhile. To check a certain node of the standby, run this there.",
+		RunE: x.connected(func(ctx context.Context, c *cluster.Client, a []string) error {
+			if !x.json {
+				x.note("Reading all data in %s...", a[0])
+			}
+			found, err := c.Drill(ctx, a[0])
+			if err != nil {
+				return err
+			}
+			return x.result(found, func() error { return x.printDrill(found) })
+		}),
+	}
+}
+
+func (x *clusterCommands) printDrill(found cluster.DrillReport) error {
+	err := x.facts(
+		"Drill passed", fmt.Sprintf("%s, on node %d", found.Region, found.Node),
+		"Organisations", fmt.Sprint(found.Orgs),
+		"Devices", fmt.Sprint(found.Devices),
+		"Audit entries", fmt.Sprint(found.Audit),
+		"Queued messages", fmt.Sprint(found.Queued),
+		"Retained messages", fmt.Sprint(found.Retained),
+		"Readings", fmt.Sprint(found.Readings),
+		"Artifact files", fmt.Sprint(found.Files),
+		"Registry complete to", toTheSecond(found.Control),
+		"Messages complete to", toTheSecond(found.Messages),
+		"History complete to", toTheSecond(found.History),
+	)
+	x.printLines("Not checked:", found.Notes)
+	return err
+}
+
+func toTheSecond(t time.Time) string {
+	if t.IsZero() {
+		return "unknown"
+	}
+	return t.UTC().Format(time.DateTime) + " UTC"
+}
+
+const maxBalanceRate = 10_000
+
+func (x *clusterCommands) balance() *cobra.Command {
+	c := &cobra.Command{Use: "balance", Short: "Spread the groups' leaders evenly over the nodes, or with --clients the connections", Args: args(0, 0)}
+	clients := c.Flags().Bool("clients", false, "have clients of the fuller nodes connect again, except those that would miss messages")
+	perSecond := c.Flags().Int("rate", 50, "with --clients: disconnect at most this many a second")
+	c.RunE = x.connected(func(ctx context.Context, node *cluster.Client, _ []string) error {
+		if *clients {
+			return x.balanceClients(ctx, node, *perSecond)
+		}
+		moved, err := node.Balance(ctx)
+		if err != nil {
+			return err
+		}
+		return x.answer(map[string]any{"moved": moved}, "The cluster is balanced. Groups moved: %d.", moved)
+	})
+	runFirst(c, func(context.Context, []string) error {
+		if c.Flags().Changed("rate") && !*clients {
+			return usage(c, "--rate needs --clients")
+		}
+		if *perSecond < 1 || *perSecond > maxBalanceRate {
+			return usage(c, "--rate must be from 1 to %d clients a second, not %d", maxBalanceRate, *perSecond)
+		}
+		return nil
+	})
+	return c
+}
+
+func (x *clusterCommands) balanceClients(ctx context.Context, node *cluster.Client, perSecond int) error {
+	notes := rate.Sometimes{Interval: 5 * time.Second}
+	done, err := node.BalanceClients(ctx, perSecond, func(now cluster.ClientBalance) {
+		notes.Do(func() { x.note("Balancing, at up to %d a second. %s", perSecond, describeBalance(now)) })
+	})
+	for _, id := range done.LeftOut {
+		x.note("Node %d cannot take clients now, and was left out; see keepmq cluster status.", id)
+	}
+	if ctx.Err() != nil {
+		x.note("Disconnected so far: at least %d.", done.Disconnected)
+	}
+	if err != nil {
+		return err
+	}
+	if done.Disconnected > 0 {
+		x.note("Clients that are still reconnecting are not counted.")
+	}
+	return x.result(done, func() error {
+		_, err := fmt.Fprintln(x.out, "The clients are balanced.", describeBalance(done))
+		return err
+	})
+}
+
+func describeBalance(b cluster.ClientBalance) string {
+	var counts []string
+	for _, node := range slices.Sorted(maps.Keys(b.Clients)) {
+		counts = append(counts, fmt.Sprintf("%d on node %d", b.Clients[node], node))
+	}
+	return fmt.Sprintf("Disconnected: %d. Connected: %s.", b.Disconnected, strings.Join(counts, ", "))
 }
