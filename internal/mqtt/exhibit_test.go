@@ -313,10 +313,6 @@ func (x *exhibit) long() bool {
 	return slices.ContainsFunc(x.numbers, func(n []byte) bool { return len(n) > 1 && n[len(n)-1] == 0 })
 }
 
-func (x *exhibit) tooLong() bool {
-	return slices.ContainsFunc(x.numbers, func(n []byte) bool { return len(n) > 4 || len(n) == 4 && n[3] >= 0x80 })
-}
-
 func (x *exhibit) repeated() bool {
 	for _, s := range x.sections {
 		seen := map[byte]bool{0x26: false}

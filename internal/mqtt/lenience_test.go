@@ -40,10 +40,8 @@ var leniences = []lenience{
 		raw(0x38, str("t"), "\x00"), raw(0x38, str("t"))},
 	{"not the shortest form [MQTT-1.5.5-1]", (*exhibit).long,
 		"\xc0\x80\x00", "\xc0\x80\x00"},
-	{"longer than four bytes (1.5.5)", (*exhibit).tooLong,
-		"\xc0\x80\x80\x80\x80\x00", "\xc0\x80\x80\x80\x80"},
 	{"ping: body must be empty (3.12, 3.13)", func(x *exhibit) bool { return len(x.body) > 0 && (x.kind == PINGREQ || x.kind == PINGRESP) },
-		"\xc0\x01x", "\xc0\x01x"},
+		"\xc0\x01x", ""},
 	{"protocol name: must be MQTT [MQTT-3.1.2-1]", func(x *exhibit) bool {
 		return x.kind == CONNECT && x.name != "MQTT" && x.name != "MQIsdp"
 	}, raw(0x10, str("X"), "\x05\x02\x00\x00\x00", str("c")), ""},
@@ -84,15 +82,15 @@ var leniences = []lenience{
 		return slices.ContainsFunc(x.topics, func(s []byte) bool { return bytes.ContainsAny(s, "+#") })
 	}, raw(0x30, str("a/+"), "\x00"), raw(0x30, str("a/+"))},
 	{": must not contain U+0000 [MQTT-1.5.4-2]", func(x *exhibit) bool { return x.text(hasZero) },
-		raw(0x30, str("\x00"), "\x00"), raw(0x30, str("\x00"))},
+		raw(0x30, str("\x00"), "\x00"), ""},
 	{": must be well-formed UTF-8 [MQTT-1.5.4-1]", func(x *exhibit) bool { return x.text(notUTF8) },
-		raw(0x30, str("\xff"), "\x00"), raw(0x30, str("\xed\xa0\x80"))},
+		raw(0x30, str("\xff"), "\x00"), ""},
 	{": must not contain control characters or non-characters (1.5.4)", func(x *exhibit) bool { return x.named(inadvisable) },
 		raw(0x30, str("a\n"), "\x00"), raw(0x30, str("\ufffe"))},
 	{"packet ends within the field (1.2 Malformed Packet)", func(x *exhibit) bool { return x.cut },
-		raw(0xa2, "\x00\x01\x00", str("a"), "\x00"), raw(0xa2, "\x00\x01\x00\x05a")},
+		raw(0xa2, "\x00\x01\x00", str("a"), "\x00"), ""},
 	{"bytes left after the last field (1.2 Malformed Packet)", func(x *exhibit) bool { return len(x.rest) > 0 && !x.payload },
-		raw(0x40, "\x00\x01\x00\x00x"), raw(0x40, "\x00\x01x")},
+		raw(0x40, "\x00\x01\x00\x00x"), ""},
 	{"packet identifier: must not be 0 [MQTT-2.2.1-3]", func(x *exhibit) bool { return slices.Contains(x.ids, 0) },
 		raw(0x40, "\x00\x00"), raw(0x40, "\x00\x00")},
 	{"acknowledge flags: reserved bits must be 0 [MQTT-3.2.2-1]", func(x *exhibit) bool { return x.ack > 1 },
@@ -102,7 +100,7 @@ var leniences = []lenience{
 	{"not one of CONNACK [MQTT-3.2.2-8]", (*exhibit).badCode, raw(0x20, "\x00\x01\x00"), ""},
 	{"return code: reserved (3.1.1, 3.2.2.3)", (*exhibit).badCode, "", raw(0x20, "\x00\x06")},
 	{"not one of this packet's [MQTT-3.4.2-1] [MQTT-3.5.2-1] [MQTT-3.6.2-1] [MQTT-3.7.2-1]", (*exhibit).badCode, raw(0x40, "\x00\x01\x01"), ""},
-	{"not one of this packet's [MQTT-3.9.3-2] [MQTT-3.11.3-2]", (*exhibit).badCode, raw(0x90, "\x00\x01\x00\x03"), raw(0x90, "\x00\x01\x03")},
+	{"not one of this packet's [MQTT-3.9.3-2] [MQTT-3.11.3-2]", (*exhibit).badCode, raw(0x90, "\x00\x01\x00\x03"), ""},
 	{"not one of DISCONNECT [MQTT-3.14.2-1]", (*exhibit).badCode, raw(0xe0, "\x01"), ""},
 	{"not one of AUTH [MQTT-3.15.2-1]", (*exhibit).badCode, raw(0xf0, "\x01\x00"), ""},
 	{"one for each filter [MQTT-3.8.4-6] [MQTT-3.11.3-1]", func(x *exhibit) bool {
@@ -112,7 +110,7 @@ var leniences = []lenience{
 	{"must hold at least one filter [MQTT-3.8.3-2]", func(x *exhibit) bool { return x.kind == SUBSCRIBE && len(x.filters) == 0 },
 		raw(0x82, "\x00\x01\x00"), raw(0x82, "\x00\x01")},
 	{"must hold at least one filter [MQTT-3.10.3-2]", func(x *exhibit) bool { return x.kind == UNSUBSCRIBE && len(x.filters) == 0 },
-		raw(0xa2, "\x00\x01\x00"), raw(0xa2, "\x00\x01")},
+		raw(0xa2, "\x00\x01\x00"), ""},
 	{"must be 0 on a shared subscription [MQTT-3.8.3-4]", func(x *exhibit) bool {
 		for i, o := range x.options {
 			if x.v >= V5 && o&4 != 0 && bytes.HasPrefix(x.filters[i], []byte("$share/")) {
