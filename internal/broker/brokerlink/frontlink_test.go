@@ -94,7 +94,8 @@ func FuzzSight(f *testing.F) {
 				t.Errorf("the trace shows %v", c)
 			}
 		}
-		v := viewer{refusedConns: map[uint64]refusedConn{}, Observer: &broker.Observer{Org: "ours00", Claims: func(broker.Connect, string) bool { return false },
+		v := viewer{refusedConns: map[uint64]refusedConn{}, Observer: &broker.Observer{Org: "ours00",
+			Claims: func(broker.Connect, string) bool { return false },
 			Passed: func(p broker.Passed) { shown(p.Connect) }, Decided: func(d broker.Decided) { shown(d.Connect) }}}
 		all, _ := rpc.Unmarshal[[]traceEvent](b)
 		for _, s := range all {
