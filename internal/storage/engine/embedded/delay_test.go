@@ -190,3 +190,29 @@ func TestRetainedQoS0IsSyncedSoon(t *testing.T) {
 		}
 	})
 }
+
+// Nobody waits for the sync of a clean session's will, or of its removal. On a quiet server no other sync would follow.
+func TestWillsAreSyncedSoon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := vfs.NewCrashableMem()
+		e := openRecorded(t, fs)
+		wantAfterPowerCut := func(want int) {
+			t.Helper()
+			e.wantAcked(2*time.Second, 0)
+			kept := 0
+			for _, err := range openRecorded(t, fs.CrashClone(vfs.CrashCloneCfg{})).Wills(t.Context()) {
+				require.OK(t, err)
+				kept++
+			}
+			if kept != want {
+				t.Errorf("after a power cut, there are %d wills, want %d", kept, want)
+			}
+		}
+		will := &engine.Will{Message: *msg(t, "state", "offline", 1)}
+		claimed, err := e.Claim(t.Context(), engine.Claim{ID: id("plug"), Sink: new(quiet), Will: will})
+		require.OK(t, err)
+		wantAfterPowerCut(1)
+		require.OK(t, claimed.Session.Close(t.Context(), engine.Close{}))
+		wantAfterPowerCut(0)
+	})
+}

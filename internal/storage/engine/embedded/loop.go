@@ -264,7 +264,7 @@ func (l *loop) dispatch() {
 			l.complete(l.e.health.failure())
 			continue
 		}
-		l.writer.batches <- writes{Batch: b.writes, sync: b.sync, retains: len(b.orgs) > 0}
+		l.writer.batches <- writes{Batch: b.writes, sync: b.sync}
 	}
 }
 

@@ -28,8 +28,7 @@ func newWriter(e *Engine) *writer {
 // which may give up waiting.
 type writes struct {
 	*pebble.Batch
-	sync    bool
-	retains bool // it changes retained messages
+	sync bool
 }
 
 func (w *writer) start() { go w.main() }
@@ -47,12 +46,13 @@ func (w *writer) stop() {
 // hold it for ever.
 func (w *writer) abandon() { w.abandoned.Do(func() { close(w.left) }) }
 
-// syncRetainedAfter bounds how long a retained message with QoS 0 stays in the store's memory. Nobody waits for its sync.
-const syncRetainedAfter = time.Second
+// maxUnsynced bounds how long a change that nobody waits for stays in the store's memory,
+// such as a will, an acknowledgement or a retained message with QoS 0.
+const maxUnsynced = time.Second
 
 func (w *writer) main() {
 	defer close(w.done)
-	var unsynced <-chan time.Time // nil: all retained messages are synced
+	var unsynced <-chan time.Time // nil: everything is synced
 	for {
 		select {
 		case <-unsynced:
@@ -66,8 +66,8 @@ func (w *writer) main() {
 			}
 			if b.sync || w.e.replica != nil {
 				unsynced = nil
-			} else if b.retains && unsynced == nil {
-				unsynced = time.After(syncRetainedAfter)
+			} else if unsynced == nil {
+				unsynced = time.After(maxUnsynced)
 			}
 			select {
 			case w.results <- w.commit(b):
