@@ -22,6 +22,8 @@ type device struct {
 	hold bool    // it holds them back
 	late bool    // it holds PUBREL back
 	next uint16
+
+	unreleased uint16 // how many identifiers unreleasedIdentifier has returned
 }
 
 // A flow is a QoS 1 or 2 message from a device.
@@ -47,6 +49,15 @@ func (d *device) identifier() uint16 {
 			return d.next
 		}
 	}
+}
+
+// unreleasedIdentifier returns a packet identifier for a QoS 2 message that the device will never release.
+// Each is used once, because the session may keep it, and the server then takes another message with it
+// for a copy [MQTT-4.3.3-10].
+func (d *device) unreleasedIdentifier() uint16 {
+	const first = 2000 // above those of all other packets
+	d.unreleased++
+	return first + d.unreleased
 }
 
 func (d *device) forget(f *flow) {

@@ -89,9 +89,9 @@ func (w *world) illegalNow(c *conn, pick *picker) {
 		w.logf("%v exceeds the Receive Maximum", c.d.id)
 		var all []mqtt.Packet
 		w.racing = true
-		for i := range maxInflight + 1 {
+		for range maxInflight + 1 {
 			m := &message{org: c.d.id.org, topic: "b", qos: 2, from: c.d.id, text: w.text("m", 0)}
-			p := &mqtt.Publish{QoS: 2, PacketID: uint16(100 + i), Topic: []byte(m.topic), Payload: []byte(m.text)}
+			p := &mqtt.Publish{QoS: 2, PacketID: c.d.unreleasedIdentifier(), Topic: []byte(m.topic), Payload: []byte(m.text)}
 			w.route(m, c.s, false)
 			c.expect("PUBLISH", mqtt.PUBREC, p.PacketID, func(p mqtt.Packet) {
 				if p.(*mqtt.Ack).Code == mqtt.Success {
