@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"strings"
@@ -273,6 +274,42 @@ func TestClosedWindow(t *testing.T) {
 		}
 		w.budgetIsFree()
 	})
+}
+
+// QoS 0 messages that wait when the server ends a connection are counted, whichever list they wait in.
+func TestWaitingMessagesCountWhenTheServerEndsTheConnection(t *testing.T) {
+	ends := map[string]func(*Broker){
+		"redirect": func(b *Broker) { b.Redirect(&Redirect{Reason: "moved"}) },
+		"busy":     func(b *Broker) { b.DisconnectAll(errors.New("the store is away")) },
+	}
+	for name, end := range ends {
+		for _, held := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, " held ", held), func(t *testing.T) {
+				log := quota.NewLog(nil)
+				bubble(t, withBudget(64<<20, log), func(t *testing.T, w *world) {
+					w.subscriber("stalled", "a", 0, nil)
+					stalled := w.b.allConns()[0]
+					if held {
+						stalled.out.mu.Lock()
+						stalled.out.hold++
+						stalled.out.mu.Unlock()
+					}
+					w.connect(mqtt.V5, "camera", nil).publishNumbered("a", 10, pictureSize)
+					synctest.Wait()
+					stalled.out.mu.Lock()
+					waiting := len(stalled.out.held) + len(stalled.out.pendingQoS0)
+					stalled.out.mu.Unlock()
+
+					end(w.b)
+					time.Sleep(time.Minute)
+					events, dropped := log.Events(string(testOrg)), w.b.Snapshot().DroppedSlow
+					if waiting == 0 || dropped != uint64(waiting) || len(events) != 1 || events[0].Count != int64(waiting) {
+						t.Errorf("%d waited, %d are counted, and the events are %+v", waiting, dropped, events)
+					}
+				})
+			})
+		}
+	}
 }
 
 // A long backlog of QoS 0 does not keep the queue's messages from a slow client.

@@ -97,7 +97,7 @@ type ending struct {
 	clean   bool   // the client ended it with DISCONNECT 0x00: no will
 	revoked bool   // its grant was not renewed
 	lost    bool   // the session is not ours any more
-	cut     bool   // the server is stopping or failing: the will has a grace period
+	cut     bool   // the server is stopping, failing or sending the client elsewhere: the will has a grace period
 }
 
 // Endings without a cause.

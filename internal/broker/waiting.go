@@ -3,6 +3,7 @@ package broker
 import (
 	"fmt"
 
+	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -171,13 +172,12 @@ func (c *conn) releaseHeldLocked() {
 // as dropped, unless the client disconnected on purpose or the server is stopping.
 func (c *conn) discardWaitingLocked(e *ending) {
 	o := &c.out
-	if !e.clean && !e.cut {
-		for range o.pendingQoS0 {
-			c.droppedLocked()
-		}
-	}
+	stopping := e.cut && e.code == mqtt.ServerShuttingDown
 	for _, list := range [][]waiting{o.pending, o.pendingQoS0, o.held} {
 		for i := range list {
+			if list[i].d.QoS == 0 && !e.clean && !stopping {
+				c.droppedLocked()
+			}
 			c.releaseWaitingLocked(&list[i])
 		}
 	}
