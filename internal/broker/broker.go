@@ -17,7 +17,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/inflight"
 	"github.com/keepmq/keepmq/internal/base/netpoll"
-	"github.com/keepmq/keepmq/internal/base/ratelimit"
 	"github.com/keepmq/keepmq/internal/broker/admission"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
@@ -114,8 +113,7 @@ const preConnect = 128 << 10
 
 // A Broker serves MQTT. Make one with New.
 type Broker struct {
-	reports         recentReports
-	refusedConnects ratelimit.Limiter[string] // by organisation; see recordConnect
+	reports recentReports
 
 	cfg     Config
 	log     *slog.Logger

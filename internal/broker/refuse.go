@@ -5,10 +5,8 @@ import (
 	"io"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/base/ratelimit"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/broker/admission"
 	"github.com/keepmq/keepmq/internal/mqtt"
@@ -109,12 +107,10 @@ func (c *conn) tellRefused(err error, code mqtt.ReasonCode) {
 	c.b.recordConnect(x)
 }
 
-// recordConnect notes a refused connection. A flood is only sampled, since a node may have to pass each note on.
+// recordConnect notes a refused connection.
 func (b *Broker) recordConnect(x refusal.Refusal) {
-	x.Action = "connect"
-	if b.refusedConnects.Take(time.Now(), ratelimit.Bucket[string]{Key: x.Org, Every: 50 * time.Millisecond, Burst: 100}) == 0 {
-		b.cfg.Refusals.Note(x)
-	}
+	x.Action = refusal.Connect
+	b.cfg.Refusals.Note(x)
 }
 
 // failedHandshake says what went wrong with the TLS handshake of a client at an address.

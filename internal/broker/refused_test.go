@@ -1,11 +1,14 @@
 package broker
 
 import (
+	"io"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 )
 
 // A CONNECT that the broker itself refuses is told of, with the reason; what the
@@ -47,4 +50,18 @@ func TestRefusedConnectsAreTold(t *testing.T) {
 		t.Fatalf("code %v", ack.Code)
 	}
 	one("no name", RefusedMalformed, "")
+}
+
+func TestEveryRefusedConnectionIsCounted(t *testing.T) {
+	const flood = 300
+	log := refusal.NewLog(nil)
+	bubble(t, func(c *Config) { c.Refusals = log }, func(t *testing.T, w *world) {
+		synctest.Wait() // until it serves
+		for range flood {
+			w.b.recordConnect(failedHandshake("192.0.2.1", io.EOF))
+		}
+		if all := log.List(""); len(all) != 1 || all[0].Count != flood {
+			t.Errorf("the log has %+v", all)
+		}
+	})
 }

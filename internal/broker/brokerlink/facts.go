@@ -106,6 +106,9 @@ type factQueue struct {
 	mu    sync.Mutex // guards the fields below
 	facts []fact
 	size  int
+	// connects are the refused connections among facts, by their numbers. A repeat only raises
+	// the Count, so that a flood is counted exactly and costs one fact in each call.
+	connects map[string]*refusal.Refusal
 }
 
 func (q *factQueue) add(x fact) {
@@ -116,12 +119,38 @@ func (q *factQueue) add(x fact) {
 	if x.Reported != nil {
 		most = maxMinor / 4 // the device's next event makes up for it
 	}
+	refusedConnect := x.Refusal != nil && x.Refusal.Action == refusal.Connect
+	if refusedConnect {
+		most = maxMinor / 4 // far more clients than control's log keeps; strangers must not crowd out other facts
+	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.size < most {
-		q.facts, q.size = append(q.facts, x), q.size+x.size()
-		signal(q.wake)
+	if refusedConnect && q.foldLocked(x.Refusal) {
+		return
 	}
+	if q.size >= most {
+		return
+	}
+	q.facts, q.size = append(q.facts, x), q.size+x.size()
+	if refusedConnect {
+		if q.connects == nil {
+			q.connects = map[string]*refusal.Refusal{}
+		}
+		q.connects[x.Refusal.ID] = x.Refusal
+	}
+	signal(q.wake)
+}
+
+// foldLocked adds r to the queued refusal with the same number, and reports whether there is one.
+func (q *factQueue) foldLocked(r *refusal.Refusal) bool {
+	queued := q.connects[r.ID]
+	if queued == nil {
+		return false
+	}
+	count := queued.Count + r.Count
+	*queued = *r // the latest has the reason
+	queued.Count = count
+	return true
 }
 
 func (q *factQueue) take() (_ []fact, more bool) {
@@ -130,12 +159,15 @@ func (q *factQueue) take() (_ []fact, more bool) {
 	n, size := 0, 0
 	for ; n < len(q.facts) && size < maxBatch; n++ {
 		size += q.facts[n].size()
+		if r := q.facts[n].Refusal; r != nil {
+			delete(q.connects, r.ID)
+		}
 	}
 	batch := q.facts[:n]
 	q.facts = q.facts[n:]
 	q.size -= size
 	if len(q.facts) == 0 {
-		q.facts = nil
+		q.facts, q.connects = nil, nil
 	}
 	return batch, len(q.facts) > 0
 }
@@ -242,7 +274,6 @@ func (p *peer) report(_ context.Context, facts []fact) (none, error) {
 			}
 			c.Gone(*x.Gone)
 		case x.Refusal != nil:
-			x.Refusal.Count = 0
 			c.Refusals.Merge(*x.Refusal)
 		case x.Limit != nil && slices.Contains(quota.All(), x.Limit.Limit) && x.Limit.Outcome <= quota.Ended:
 			c.LimitLog.Add(*x.Limit)

@@ -43,6 +43,9 @@ type Refusal struct {
 	DiskFull bool `cbor:",omitempty"`
 }
 
+// Connect is the Action of a refused connection.
+const Connect = "connect"
+
 // The classes of a failed TLS handshake. Its Refusal has no Org, and an address as its Client.
 const (
 	NoTLS     = "no-tls"
@@ -99,8 +102,8 @@ func (g *Log) Note(r Refusal) string { return g.add(r, "", 1) }
 func (g *Log) NoteTimes(r Refusal, times int64) string { return g.add(r, "", times) }
 
 // Merge is Note for a refusal from the Log of another process. It keeps the ID, which the
-// client has already been told.
-func (g *Log) Merge(r Refusal) { g.add(r, r.ID, 1) }
+// client has already been told. It counts r.Count refusals, and at least one.
+func (g *Log) Merge(r Refusal) { g.add(r, r.ID, max(r.Count, 1)) }
 
 func (g *Log) add(r Refusal, merged string, times int64) string {
 	if g == nil {
@@ -108,15 +111,16 @@ func (g *Log) add(r Refusal, merged string, times int64) string {
 	}
 	r.Client, r.Topic, r.Principal = safetext.Ellipsis(r.Client, maxText), safetext.Ellipsis(r.Topic, maxText), safetext.Ellipsis(r.Principal, maxText)
 	r.FullOwner, r.FullClient = safetext.Ellipsis(r.FullOwner, maxText), safetext.Ellipsis(r.FullClient, maxText)
+	r.Count = 0
 	id, watch := g.note(keyOf(&r, merged), r, times)
-	r.ID = id
+	r.ID, r.Count = id, times
 	if watch != nil {
 		watch(r)
 	}
 	return id
 }
 
-// Watch has fn told of every refusal from now on, after it was noted.
+// Watch has fn told of every refusal from now on, after it was noted. Count is how many were noted at once.
 func (g *Log) Watch(fn func(Refusal)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
