@@ -198,7 +198,7 @@ var table = [count]struct {
 
 	ClientSessionExpiry: {"client.session_expiry", 30 * day, 1, 10 * 365 * day,
 		"seconds that a persistent session is kept without a connection",
-		"the session ends with its subscriptions and messages"},
+		"the session ends with its subscriptions, and its messages count as dropped"},
 	OrgRoutes: {"org.routes", 20, 1, 1000,
 		"routes; above 20, each route's backlog gets a smaller share of org.queue and org.queue_bytes",
 		"a new one is refused"},

@@ -60,6 +60,8 @@ type PartChange struct {
 	// End ends the part, if there is one with that Born.
 	End  bool
 	Born uint64
+	// Expired says that the part ends because its session has expired.
+	Expired bool `cbor:",omitempty"`
 
 	// The other changes need the Term of the part's latest Claim.
 	Term        uint64

@@ -75,6 +75,9 @@ func (c *claim) run(l *loop) {
 	if s != nil {
 		before = s.part
 		ended := !s.persistent || c.Clean || s.uid != c.UID || s.over(l.e.now()) || c.isOfAnother(s)
+		if ended && s.ranOut(l.e.now()) {
+			s.countExpired()
+		}
 		if h := s.holder.Swap(nil); h != nil {
 			// A session that ends with its connection does not go on in another.
 			ended = ended || s.expiry == 0

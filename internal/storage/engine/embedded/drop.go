@@ -78,6 +78,7 @@ func (d *drop) all(l *loop) {
 		l.building.deletePrefix(orgKey(nil, kind, d.o.id))
 	}
 	l.storeLayout(d.o, *d.o.layout.Load())
+	clear(d.o.expiredQueues)
 	clear(d.o.endings)
 	d.o.endingCount.Store(0)
 	l.refs.forget(d.o.id)

@@ -15,6 +15,8 @@ type ending struct {
 	id    engine.SessionID
 	born  uint64
 	parts engine.PartitionSet
+
+	expired bool // not stored: after a restart, each part judges by its own expiry
 }
 
 func (x ending) append(dst []byte) []byte {
@@ -45,7 +47,7 @@ func (l *loop) loadEnding(k parsedKey, v []byte) error {
 
 // endOthers schedules the ending of a session's parts in the given partitions.
 func (l *loop) endOthers(s *session, parts engine.PartitionSet) {
-	x := ending{id: s.id, born: s.part.Born, parts: parts}
+	x := ending{id: s.id, born: s.part.Born, parts: parts, expired: s.ranOut(l.e.now())}
 	l.building.set(numberKey(nil, keyEnding, s.o.id, s.number), x.append(nil))
 	l.building.sync = true
 	s.o.addEnding(s.number, x)
@@ -130,7 +132,7 @@ func (w *endings) step(ctx context.Context, id engine.PartitionID) error {
 	for i, x := range due {
 		calls.Go(func() {
 			for partition := range x.parts.Each {
-				if err := w.change(ctx, engine.PartChange{ID: x.id.In(partition), End: true, Born: x.born}); err != nil {
+				if err := w.change(ctx, engine.PartChange{ID: x.id.In(partition), End: true, Born: x.born, Expired: x.expired}); err != nil {
 					failures[i] = err
 				}
 			}

@@ -3,6 +3,8 @@ package embedded
 import (
 	"container/heap"
 	"time"
+
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
 
 // deadlines are the sessions that will expire, the next one first. It is a
@@ -65,7 +67,45 @@ func (l *loop) setTimer() {
 func (l *loop) expireSessions() {
 	now := l.e.now()
 	for len(l.deadlines) > 0 && !l.deadlines.at(0).After(now) {
-		l.end(l.deadlines[0]) // which takes it off the heap
+		s := l.deadlines[0]
+		s.countExpired()
+		l.end(s) // which takes it off the heap
 	}
 	l.setTimer()
+}
+
+// ranOut reports whether a session has been without a holder for as long as its expiry. Unlike over,
+// it also holds for a part that may not end by itself.
+func (s *session) ranOut(now time.Time) bool {
+	return s.holder.Load() == nil && !s.closed.IsZero() && now.Sub(s.closed) >= s.expiry
+}
+
+// countExpired lets the owner see how many messages end with a session that has expired. Call it before
+// the session ends. Shared messages may still go to other members, so a member's count waits for the sweeper.
+func (s *session) countExpired() {
+	if s.cursor.count == 0 {
+		return
+	}
+	lost := s.limitEvent(quota.ClientSessionExpiry, int64(s.expiry/time.Second), quota.Dropped, s.cursor.count)
+	if len(s.groups) > 0 {
+		s.o.expiredQueues[s.number] = &lost
+		return
+	}
+	s.o.e.limitLog.Add(lost)
+}
+
+// spareExpired takes a message that another member gets out of the count of an expired session, if there is one.
+func (o *org) spareExpired(session uint64) {
+	if lost := o.expiredQueues[session]; lost != nil {
+		lost.Count--
+	}
+}
+
+// reportExpired logs the count that has waited for the removal of a session's queue, if there is one.
+func (o *org) reportExpired(session uint64) {
+	lost := o.expiredQueues[session]
+	delete(o.expiredQueues, session)
+	if lost != nil && lost.Count > 0 {
+		o.e.limitLog.Add(*lost)
+	}
 }

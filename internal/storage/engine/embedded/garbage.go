@@ -140,7 +140,7 @@ func (c *garbageRemoval) run(l *loop) {
 	if l.e.wipes.since(c.mark) {
 		return // the sweeper reads again, once the wipe is committed
 	}
-	h := handover{o: c.o, paced: true}
+	h := handover{o: c.o, paced: true, from: c.session}
 	for i, r := range c.found {
 		if r.parcel.message != nil {
 			if !c.handOver(l, &h, r.parcel) {
@@ -162,6 +162,7 @@ func (c *garbageRemoval) run(l *loop) {
 	}
 	if c.last {
 		l.building.delete(c.key)
+		c.o.reportExpired(c.session)
 		c.progress = taskDone
 	}
 }

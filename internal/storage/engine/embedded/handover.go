@@ -33,6 +33,7 @@ const (
 type handover struct {
 	o     *org
 	paced bool
+	from  uint64                    // the session whose queue is removed, or 0
 	given map[*session]engine.Usage // to members without a queue, in this batch
 }
 
@@ -50,6 +51,7 @@ func (h *handover) give(l *loop, p parcel) bool {
 		return false
 	}
 	l.giveTo(to, p)
+	h.o.spareExpired(h.from)
 	return true
 }
 

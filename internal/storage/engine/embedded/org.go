@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -47,7 +48,8 @@ type org struct {
 	trimPaused bool
 	trimMissed bool // a batch has ended during the pause
 
-	longestFirm longestQueue // of the loop; see refusal.go
+	longestFirm   longestQueue            // of the loop; see refusal.go
+	expiredQueues map[uint64]*quota.Event // of the loop, by session; see countExpired
 
 	line     line // guarded by loop.mu
 	retained overlay
@@ -78,6 +80,7 @@ func newOrg(e *Engine, id engine.PartitionID) *org {
 		wills:    map[engine.SessionID]will{},
 		retained: overlay{pending: map[string]*publication{}, slots: map[string]*slot{}, allSizes: &e.retainedSizes},
 	}
+	o.expiredQueues = map[uint64]*quota.Event{}
 	o.name, o.partition = id.Split()
 	o.layout.Store(new(engine.Layout))
 	o.limits.Store(&e.defaults)

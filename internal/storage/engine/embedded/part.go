@@ -183,6 +183,9 @@ func (e *Engine) ChangePart(ctx context.Context, c engine.PartChange) error {
 		exists := s != nil && s.persistent && s.part != nil
 		if c.End {
 			if exists && s.part.Born == c.Born {
+				if c.Expired || s.ranOut(l.e.now()) {
+					s.countExpired()
+				}
 				l.endPart(s)
 			}
 			return nil

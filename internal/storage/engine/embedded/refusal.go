@@ -63,10 +63,14 @@ func (s *session) noteLimit(l quota.Limit, value int64, o quota.Outcome, n int64
 	if n == 0 {
 		return
 	}
-	s.o.e.limitLog.Add(quota.Event{
+	s.o.e.limitLog.Add(s.limitEvent(l, value, o, n))
+}
+
+func (s *session) limitEvent(l quota.Limit, value int64, o quota.Outcome, n int64) quota.Event {
+	return quota.Event{
 		Org: string(s.o.name), Principal: s.id.Owner.String(), Client: s.id.Client,
 		Limit: l, Value: value, Outcome: o, Count: n,
-	})
+	}
 }
 
 // noteRefusedPublisher lets the owner see whose message the session's full queue has refused. from may be nil.

@@ -18,6 +18,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/cluster/sharded"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/engine/embedded"
@@ -49,6 +50,7 @@ type rig struct {
 	fs     *vfs.MemFS
 	stores []*embedded.Engine
 	below  *faulty
+	limits *quota.Log
 }
 
 type faulty struct {
@@ -102,7 +104,7 @@ func (f *faulty) ChangePart(ctx context.Context, c engine.PartChange) error {
 }
 
 func newRig(t testing.TB, groups, partitions int) *rig {
-	r := &rig{t: t, fs: vfs.NewCrashableMem(), stores: make([]*embedded.Engine, groups)}
+	r := &rig{t: t, fs: vfs.NewCrashableMem(), stores: make([]*embedded.Engine, groups), limits: quota.NewLog(nil)}
 	r.open()
 	t.Cleanup(r.close)
 	require.Value(0, r.Repartition(t.Context(), testOrg, partitions, siteKey))
@@ -114,7 +116,7 @@ func (r *rig) open() {
 	r.below.steps.Store(math.MaxInt64)
 	for group := range r.stores {
 		r.stores[group] = require.Value(embedded.Open(context.Background(), embedded.Options{
-			Dir: strconv.Itoa(group), FS: r.fs, Log: slog.New(slog.DiscardHandler), ChangePart: r.below.ChangePart,
+			Dir: strconv.Itoa(group), FS: r.fs, Log: slog.New(slog.DiscardHandler), ChangePart: r.below.ChangePart, LimitLog: r.limits,
 			Sealer: func(context.Context, auth.OrgID) (embedded.Sealer, error) { return boundSealer{}, nil },
 		}))
 		r.below.Set(group, r.stores[group])
