@@ -9,8 +9,9 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/link"
 )
 
-// refusedRetryDelay is how long after a refusal a gateway tries again to publish for a device.
-const refusedRetryDelay = 10 * time.Second
+// countRefusedEvery is the least time between two counts of refused readings. Each count is written
+// to disk and reported to the server, and a device may stay refused for months.
+const countRefusedEvery = time.Minute
 
 // spoolSource returns the source of a record. For a reading of an attached device, the source
 // starts with the device's name, as in "meter:m-17/hall".
@@ -44,14 +45,11 @@ func attachedEvent(device, source string, payload []byte) (string, []byte, error
 }
 
 // refusedDevices are the devices for which the server does not let this gateway publish.
-// Meanwhile their readings are published as the gateway's own, so that they are not lost and do not
-// delay other readings. The zero value is ready for use.
+// The zero value is ready for use.
 type refusedDevices struct {
-	mu  sync.Mutex // guards all
-	all map[string]refusedPeriod
+	mu  sync.Mutex           // guards all
+	all map[string]time.Time // since when
 }
-
-type refusedPeriod struct{ since, last time.Time }
 
 // note records the server's answer to a reading for a device.
 func (r *refusedDevices) note(device string, refused bool) {
@@ -62,24 +60,14 @@ func (r *refusedDevices) note(device string, refused bool) {
 		return
 	}
 	if r.all == nil {
-		r.all = map[string]refusedPeriod{}
+		r.all = map[string]time.Time{}
 	}
-	period, known := r.all[device]
-	period.last = time.Now()
-	if !known {
-		period.since = period.last
+	if _, known := r.all[device]; !known {
+		r.all[device] = time.Now()
 	}
-	r.all[device] = period
 }
 
-// lately reports whether it is too early to try the device again.
-func (r *refusedDevices) lately(device string) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return time.Since(r.all[device].last) < refusedRetryDelay
-}
-
-// forget makes the gateway try all devices again.
+// forget forgets all refusals.
 func (r *refusedDevices) forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -90,7 +78,29 @@ func (r *refusedDevices) forget() {
 func (r *refusedDevices) problem(source, device string) (p link.EdgeProblem, refused bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	period, refused := r.all[device]
-	return link.EdgeProblem{Source: source, Place: "device " + device, Since: period.since.UTC(),
-		Problem: "the gateway may not publish for this device, so the readings go into its own history; create the device, and attach it to the gateway"}, refused
+	since, refused := r.all[device]
+	return link.EdgeProblem{Source: source, Place: "device " + device, Since: since.UTC(),
+		Problem: "the gateway may not publish for this device, so its readings are dropped; " +
+			"attach the device to the gateway, or remove the source"}, refused
+}
+
+// dropRefused ends a reading that the server has refused for an attached device. It must not be published as the
+// gateway's own, because other people may see those. Nor can it wait, because that would hold up all later readings.
+func (f *flow) dropRefused(u *underway) {
+	u.stage, f.dirty = completed, true
+	at := timeOf(u.payload)
+	f.uncounted = joinGaps(f.uncounted, link.EdgeGap{From: at, To: at, Readings: 1, Reason: lossRefused})
+	if f.countDue == nil {
+		f.countRefused()
+	}
+}
+
+// countRefused counts the readings that were dropped since its last call.
+func (f *flow) countRefused() {
+	f.countDue = nil
+	if f.uncounted.Readings == 0 {
+		return
+	}
+	f.spool.count(f.uncounted, uint64(f.uncounted.Readings)) //nolint:gosec // it is positive
+	f.uncounted, f.countDue = link.EdgeGap{}, time.After(countRefusedEvery)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/edge/link"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 )
@@ -25,9 +26,10 @@ const (
 )
 
 type underway struct {
-	seq    uint64
-	stage  stage
-	device string // the attached device that it was published for, if any
+	seq     uint64
+	stage   stage
+	device  string // the attached device that it was published for, if any
+	payload []byte // of a reading for such a device
 }
 
 // A flow is the uplink over one connection. One goroutine runs it.
@@ -44,6 +46,9 @@ type flow struct {
 	live   bool // the last one was for new readings
 
 	caughtUp time.Time // when the newest reading was published; zero while older ones wait
+
+	uncounted link.EdgeGap     // refused readings that wait for countDue
+	countDue  <-chan time.Time // nil: the next one is counted at once
 }
 
 // resume puts the readings under way that an earlier connection left so. Those
@@ -80,6 +85,7 @@ func (f *flow) release(ctx context.Context, seq uint64) error {
 
 // serve publishes and takes answers until ctx or the connection ends.
 func (f *flow) serve(ctx context.Context) error {
+	defer f.countRefused()
 	stuck := false
 	for {
 		saved := f.save(ctx)
@@ -109,9 +115,11 @@ func (f *flow) serve(ctx context.Context) error {
 		case <-f.c.Done():
 			return f.c.Err()
 		case <-again:
+		case <-f.countDue:
+			f.countRefused()
 		case <-f.spool.wake:
 		case a := <-f.acks:
-			if err := f.take(ctx, a); err != nil {
+			if err := f.take(a); err != nil {
 				return err
 			}
 		}
@@ -119,11 +127,11 @@ func (f *flow) serve(ctx context.Context) error {
 }
 
 // take notes an answer and all that have come with it.
-func (f *flow) take(ctx context.Context, a client.Ack) error {
+func (f *flow) take(a client.Ack) error {
 	var failed error
 	deadline := time.Now().Add(min(f.batch(), answersWithin))
 	for {
-		if err := f.note(ctx, a); err != nil {
+		if err := f.note(a); err != nil {
 			failed = err
 		}
 		var more bool
@@ -134,7 +142,7 @@ func (f *flow) take(ctx context.Context, a client.Ack) error {
 	}
 }
 
-func (f *flow) note(ctx context.Context, a client.Ack) error {
+func (f *flow) note(a client.Ack) error {
 	i := slices.IndexFunc(f.all, func(u underway) bool { return packetID(u.seq) == a.PacketID })
 	if i < 0 {
 		return nil
@@ -146,7 +154,7 @@ func (f *flow) note(ctx context.Context, a client.Ack) error {
 	}
 	switch {
 	case u.device != "" && refused:
-		return f.publishAsOwn(ctx, u)
+		f.dropRefused(u)
 	case a.Type == mqtt.PUBCOMP:
 		// "Packet identifier not found" is as good: the answer was lost before.
 		u.stage = completed
@@ -301,27 +309,10 @@ func (f *flow) publish(ctx context.Context, r record) error {
 	f.sent = max(f.sent, r.seq)
 	i, _ := slices.BinarySearchFunc(f.all, r.seq, func(u underway, seq uint64) int { return int(int64(u.seq - seq)) })
 	f.all = slices.Insert(f.all, i, underway{seq: r.seq, stage: published})
-	if device, _ := splitSource(r.source); !f.refused.lately(device) {
-		f.all[i].device = device
-	}
 	return f.post(ctx, &f.all[i], r, dup)
 }
 
-// publishAsOwn publishes a reading again that the server refused for an attached device.
-func (f *flow) publishAsOwn(ctx context.Context, u *underway) error {
-	records, err := f.spool.read(u.seq, u.seq, 1)
-	if err != nil {
-		return err
-	}
-	if len(records) == 0 {
-		f.reject(u, mqtt.NotAuthorized, "the spool no longer has it")
-		return nil
-	}
-	u.device = ""
-	return f.post(ctx, u, records[0], false)
-}
-
-// post sends a reading: for u.device if that is set, and else as the agent's own.
+// post sends a reading: for the attached device that its source names, and else as the agent's own.
 func (f *flow) post(ctx context.Context, u *underway, r record, dup bool) error {
 	payload, err := f.payloadOf(r)
 	if err != nil {
@@ -331,10 +322,11 @@ func (f *flow) post(ctx context.Context, u *underway, r record, dup bool) error 
 		u.stage, f.dirty = completed, true
 		return nil
 	}
-	_, source := splitSource(r.source)
+	device, source := splitSource(r.source)
 	m := client.Message{Topic: f.topic(source), Payload: payload, QoS: 2}
-	if u.device != "" {
-		m.Topic, m.Payload, err = attachedEvent(u.device, source, payload)
+	if device != "" {
+		u.device, u.payload = device, payload
+		m.Topic, m.Payload, err = attachedEvent(device, source, payload)
 		if err != nil {
 			f.reject(u, mqtt.PayloadFormatInvalid, err.Error())
 			return nil

@@ -58,15 +58,17 @@ func (g *gaps) save() {
 	}
 }
 
-// add notes a gap, or extends the last gap with the same reason if the two are close.
+// add notes a gap, or extends the last gap with the same reason if the two are close. Refused
+// readings share one gap, or each reading of a slow source would push another gap out.
 func (g *gaps) add(x link.EdgeGap) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	i := slices.IndexFunc(g.all, func(old link.EdgeGap) bool {
-		return old.Reason == x.Reason && x.Reason != lossCut && x.From.Sub(old.To).Abs() < max(time.Minute, x.To.Sub(x.From)/10)
+		near := x.From.Sub(old.To).Abs() < max(time.Minute, x.To.Sub(x.From)/10)
+		return old.Reason == x.Reason && x.Reason != lossCut && (near || x.Reason == lossRefused)
 	})
 	if i >= 0 {
-		x.From, x.Readings = g.all[i].From, x.Readings+g.all[i].Readings
+		x = joinGaps(g.all[i], x)
 		g.all = slices.Delete(g.all, i, i+1)
 	}
 	for len(g.all) >= link.MaxGaps { // a power cut every evening must not push the other gaps out
@@ -75,6 +77,21 @@ func (g *gaps) add(x link.EdgeGap) {
 	}
 	g.all = append(g.all, x)
 	g.save()
+}
+
+// joinGaps returns x, widened to include an earlier gap with the same reason. That may be the zero gap.
+func joinGaps(earlier, x link.EdgeGap) link.EdgeGap {
+	if earlier.Reason == "" {
+		return x
+	}
+	if earlier.From.Before(x.From) {
+		x.From = earlier.From
+	}
+	if earlier.To.After(x.To) {
+		x.To = earlier.To
+	}
+	x.Readings += earlier.Readings
+	return x
 }
 
 // isRoutine reports whether a gap is one that each stop of the agent may leave.

@@ -168,6 +168,7 @@ const (
 	lossDisk     = "disk error"
 	lossDamaged  = "spool damaged"
 	lossRejected = "rejected by the server"
+	lossRefused  = "the gateway may not publish for their device"
 	lossUndated  = "the clock was not set"
 	lossCut      = "power cut or crash"
 )

@@ -210,6 +210,6 @@ func (s *station) report() link.Report {
 		}
 	}
 	slices.SortFunc(host, func(a, b link.EdgeValue) int { return strings.Compare(a.Channel, b.Channel) })
-	r.Values = append(s.supervisor.plant.Load().Values(), host...)
+	r.Values = append(s.supervisor.values(), host...)
 	return r
 }

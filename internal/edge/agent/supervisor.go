@@ -280,6 +280,18 @@ func (s *supervisor) problems() []link.EdgeProblem {
 	return all[:min(len(all), link.MaxProblems)]
 }
 
+// values returns the current values, without those of devices that the gateway may not publish for.
+func (s *supervisor) values() []link.EdgeValue {
+	x := s.plant.Load()
+	all := x.Values()
+	for source, device := range x.Devices() {
+		if _, refused := s.refused.problem(source, device); refused {
+			all = slices.DeleteFunc(all, func(v link.EdgeValue) bool { return strings.HasPrefix(v.Channel, source+".") })
+		}
+	}
+	return all
+}
+
 // regression reports a source that worked before and fails now, or that no source works any
 // more. A new source that is not plugged in yet is no reason to roll back.
 func regression(before, now map[string]string) error {

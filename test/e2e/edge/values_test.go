@@ -97,13 +97,18 @@ func TestMeterAsADeviceOfItsOwn(t *testing.T) {
 	}
 	attach("hub:hub-1")
 	s.keepmq("edge", "configure", "hub-1", file).ends(0)
+	s.keepmq("edge", "status", "hub-1", "--values").ends(0, "meter.Pressure")
 	s.shows(s.org+"/channels?device=m-1", `"Pressure","last":\{[^}]*"value":21.5\},"unit":"bar"`, `"Speed","last":\{[^}]*"value":900\},"unit":"rpm"`)
 
-	// What the server refuses for the meter is not lost, and holds nothing up.
-	s.keepmq("history", "delete", "hub-1", "--yes").ends(0)
+	// What the server refuses for the meter is counted, and whoever sees the gateway gets none of it.
 	attach("")
 	s.shows(s.org+"/edge/hub-1", `"device meter:m-1","problem":"the gateway may not publish`)
-	s.shows(s.org+"/channels?device=hub-1", `"meter.Pressure","last":\{[^}]*"value":21.5`)
+	s.shows(s.org+"/edge/hub-1", `"readings":[1-9]\d*,"reason":"the gateway may not publish for their device"`)
+	s.shows(s.org+"/channels?device=hub-1", `"dropped.count"`)
+	s.keepmq("history", "query", "hub-1", "meter.Pressure").ends(1, "has no channel")
+	if status := s.keepmq("edge", "status", "hub-1", "--values").ends(0); strings.Contains(status, "meter.Pressure") {
+		t.Errorf("the gateway shows the meter's values: %s", status)
+	}
 	attach("hub:hub-1")
 	s.await("^false$", func() string {
 		return fmt.Sprint(strings.Contains(s.keepmq("edge", "status", "hub-1").ends(0), "Problem"))
