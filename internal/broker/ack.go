@@ -7,6 +7,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -185,7 +186,7 @@ func (c *conn) flushReplies() {
 // under a new identifier, and QoS 2 would deliver it twice.
 func (c *conn) replyFailed(r *reply, err error) {
 	r.code, r.msg = publishCode(err), errs.Message(err)
-	c.noteRefusal(err)
+	c.noteRefusal(auth.Publish.String(), err)
 	c.reportRefused(r.topic, true, err)
 	if c.version < mqtt.V5 || r.typ == mqtt.PUBREL || r.typ == mqtt.PUBCOMP || errors.Is(err, engine.ErrLost) || engine.InDoubt(err) {
 		e := endingOf(err)
@@ -236,7 +237,7 @@ func (c *conn) flyers(most int, over <-chan struct{}) error {
 
 // messageLost notes why a QoS 0 message was not passed on.
 func (c *conn) messageLost(topic string, err error) {
-	c.noteRefusal(err)
+	c.noteRefusal(auth.Publish.String(), err)
 	c.reportRefused(topic, false, err)
 	c.b.metrics.publishRefused[errs.CodeOf(err)].Add(1)
 	c.logRefusal("message is lost", publishCode(err), err)

@@ -16,6 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/deflate"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/mqtt/replay"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -85,7 +86,7 @@ func (c *conn) reject(p *mqtt.Connect, err error) error {
 	pe := new(mqtt.Error)
 	malformed := errors.As(err, &pe) && (code == mqtt.MalformedPacket || code == mqtt.ProtocolError)
 	c.b.metrics.refused[errs.CodeOf(err)].Add(1)
-	c.noteRefusal(err)
+	c.noteRefusal(refusal.Connect, err)
 	c.tellRefused(err, code)
 	c.tellFailed(err, code)
 	c.log().Info("connection refused", "code", code.String(), "err", err)

@@ -207,7 +207,7 @@ func (b *Broker) postMessage(w http.ResponseWriter, r *http.Request, kind string
 		b.notePost(grant, l, value, quota.Refused)
 	}
 	if errors.Is(err, engine.ErrDiskFull) {
-		b.noteDiskFull(grant.Principal(), "")
+		b.noteDiskFull(grant.Principal(), "", auth.Publish.String())
 	}
 	return err
 }

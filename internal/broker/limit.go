@@ -470,10 +470,11 @@ func ownLimit(err error) (l quota.Limit, value int64, reached bool) {
 	return l, value, reached && !ofQueues
 }
 
-// noteRefusal is noteLimit if err says that the client reached a limit of its own. It also notes a full disk.
-func (c *conn) noteRefusal(err error) {
+// noteRefusal is noteLimit if err says that the client reached a limit of its own. It also notes
+// that a full disk has refused the action.
+func (c *conn) noteRefusal(action string, err error) {
 	if errors.Is(err, engine.ErrDiskFull) && c.tenant != nil {
-		c.b.noteDiskFull(c.id.Owner, c.client())
+		c.b.noteDiskFull(c.id.Owner, c.client(), action)
 	}
 	if l, value, ok := ownLimit(err); ok && c.tenant != nil {
 		c.noteLimit(l, value, quota.Refused, 1)

@@ -129,6 +129,6 @@ func failedHandshake(address string, err error) refusal.Refusal {
 }
 
 // noteDiskFull lets an organisation know that the server's full disk has refused one of its clients.
-func (b *Broker) noteDiskFull(who auth.Principal, client string) {
-	b.cfg.LimitLog.Add(quota.Event{Org: string(who.Org), Principal: who.String(), Client: client, DiskFull: true})
+func (b *Broker) noteDiskFull(who auth.Principal, client, action string) {
+	b.cfg.LimitLog.Add(quota.Event{Org: string(who.Org), Principal: who.String(), Client: client, DiskFull: true, Action: action})
 }

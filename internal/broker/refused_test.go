@@ -1,14 +1,17 @@
 package broker
 
 import (
+	"context"
 	"io"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
+	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
 // A CONNECT that the broker itself refuses is told of, with the reason; what the
@@ -64,4 +67,37 @@ func TestEveryRefusedConnectionIsCounted(t *testing.T) {
 			t.Errorf("the log has %+v", all)
 		}
 	})
+}
+
+func TestFullDiskIsToldWithWhatItRefused(t *testing.T) {
+	told := make(chan string, 10)
+	log := quota.NewLog(nil)
+	log.WatchBlocked(func(e quota.Event) { told <- e.Action })
+	full := &fullDisk{}
+	w := start(t, func(c *Config) {
+		full.Engine = c.Engine
+		c.Engine, c.LimitLog = full, log
+	})
+	c := w.connect(mqtt.V5, "c", nil)
+	w.mem.refuse = engine.ErrDiskFull
+	c.send(pub("a", "x", 1, 1))
+	c.expectAck(mqtt.PUBACK, 1, mqtt.QuotaExceeded)
+	full.on.Store(true)
+	w.try(hello(mqtt.V5, "new", withQueue))
+	if len(told) != 2 || <-told != "publish" || <-told != "connect" {
+		t.Error("want one refused publish, and then one refused connect")
+	}
+}
+
+// fullDisk is an engine that refuses new sessions while on is set.
+type fullDisk struct {
+	engine.Engine
+	on atomic.Bool
+}
+
+func (e *fullDisk) Claim(ctx context.Context, k engine.Claim) (engine.Claimed, error) {
+	if e.on.Load() {
+		return engine.Claimed{}, engine.ErrDiskFull
+	}
+	return e.Engine.Claim(ctx, k)
 }

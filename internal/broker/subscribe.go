@@ -319,7 +319,7 @@ func (c *conn) refuseFilter(filter string, err error, i int, ack *mqtt.Suback) {
 		ack.ReasonString = reason(msg)
 	}
 	c.b.metrics.subscribeRefused.Add(1)
-	c.noteRefusal(err)
+	c.noteRefusal(auth.Subscribe.String(), err)
 	c.showSubscribe(filter, err)
 	c.logRefusal("subscription refused", ack.Codes[i], err, "topic", topic.Clip(filter))
 }

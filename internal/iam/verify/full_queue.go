@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -12,7 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 )
 
-// NoteFullQueue adds a publisher to the list of refusals, because another session's full queue has refused its messages.
+// NoteFullQueue adds a client to the list of refusals, because another session's full queue or the server's full disk has refused it.
 func (r *Service) NoteFullQueue(e quota.Event) {
 	reason := fmt.Sprintf("the queue of a receiver is full (%s is %d), and its client.queue_full is refuse", e.Limit, e.Value)
 	if e.Limit.OfOrg() {
@@ -22,7 +23,7 @@ func (r *Service) NoteFullQueue(e quota.Event) {
 		reason = "the server's disk is full; its administrator must free some space"
 	}
 	r.core.Refusals.NoteTimes(refusal.Refusal{
-		Org: e.Org, Principal: e.Principal, Client: e.Client, Action: auth.Publish.String(),
+		Org: e.Org, Principal: e.Principal, Client: e.Client, Action: cmp.Or(e.Action, auth.Publish.String()),
 		Reason:    reason,
 		FullOwner: e.FullOwner, FullClient: e.FullClient, DiskFull: e.DiskFull,
 	}, max(e.Count, 1))

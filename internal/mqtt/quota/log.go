@@ -38,6 +38,8 @@ type Event struct {
 	FullClient string `cbor:",omitempty"`
 	// DiskFull says that the server's disk refused it, and no limit. Only WatchBlocked is told of that.
 	DiskFull bool `cbor:",omitempty"`
+	// Action is what the full disk has refused: "connect", "subscribe" or "publish". Earlier releases leave it empty.
+	Action string `cbor:",omitempty"`
 }
 
 type eventKey struct {

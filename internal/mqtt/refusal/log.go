@@ -150,7 +150,7 @@ func (g *Log) note(k key, r Refusal, times int64) (id string, watch func(Refusal
 		of.refusals[k] = old
 	}
 	old.Reason, old.Class, old.Last = r.Reason, r.Class, now
-	old.Schema, old.Accepted = r.Schema, r.Accepted
+	old.Schema, old.Accepted, old.DiskFull = r.Schema, r.Accepted, r.DiskFull
 	old.Count += times
 	return old.ID, g.watch
 }

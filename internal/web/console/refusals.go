@@ -105,6 +105,8 @@ func (f frame) explain(x refusal.Refusal) refusalRow {
 	case x.Org != "" && x.Org != string(f.Org.ID):
 		row.Remedy = "There is no organisation " + x.Org + ". Correct its id in the client identifier or the user name."
 		return row
+	case x.DiskFull:
+		row.Remedy = "Nothing is wrong with the client. It can try again once the server has room."
 	case x.Action == "connect":
 		row.Remedy, page = f.connectRemedy(x)
 	default:
