@@ -27,8 +27,11 @@ linters:
       - path: internal/pki/ca/token/token\.go
         text: whereOf is unused # the pkcs11 build uses it
       # Each of these turns an error into an ordinary result on purpose.
-      - path: internal/.*/(api/est|audit/line|cli/import_mosquitto|console/new_device|connevents/monitor|people/external|twin/state)\.go
+      - path: internal/(.*/)?(api/est|audit/line|cli/import_mosquitto|console/new_device|connevents/monitor|people/external|twin/state)\.go
         linters: [nilerr]
+      # Released backups, keys and the activity log are in these formats.
+      - text: 'SA1019: (\w+\.(GenerateX25519Identity|ParseX25519Recipient|ParseRecipients)|s2\.EncodeBetter) is deprecated'
+        linters: [staticcheck]
       # Cleaning up and printing. Code that writes a file must still check its Sync or Close.
       - text: Error return value of `(.*\.[cC]lose(Now)?|os\.Remove(All)?|fmt\.Fprint(f|ln)?)` is not checked
         linters: [errcheck]
