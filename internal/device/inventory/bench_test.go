@@ -13,13 +13,12 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
 
-// BenchmarkMillion measures a page of 50 among a million described devices, half of them
-// connected and a thousand in alarm. It logs the time and the memory of the first reading.
-func BenchmarkMillion(b *testing.B) {
-	w, ctx := newWorld(b), b.Context()
+// insertFleet stores described devices. Half of them are connected, and the others have left.
+func (w *world) insertFleet(size int) {
+	ctx := w.t.Context()
 	for _, statement := range []string{
 		`INSERT INTO device (org, type, id, uid, class, token_hash, token_version, created_at, info)
-			WITH RECURSIVE c(i) AS (SELECT 1000000 UNION ALL SELECT i + 1 FROM c WHERE i < 1999999)
+			WITH RECURSIVE c(i) AS (SELECT 1000000 UNION ALL SELECT i + 1 FROM c WHERE i < ` + fmt.Sprint(999_999+size) + `)
 			SELECT $1, 't', 'cold-' || i, 'u' || i, 'Device', ` + dbtest.Blob("00") + `, 1, i,
 				'{"serialNumber":"SN' || (i * 7) || '","description":"Dairy cold room","fwVersion":"2.' || (i % 12) ||
 				'.0","descriptiveLocation":"Bremen, Hall ' || (i % 500) || '"}' FROM c`,
@@ -27,11 +26,35 @@ func BenchmarkMillion(b *testing.B) {
 			SELECT org, 'd:' || org || ':' || type || ':' || id, 1, type, id, uid, created_at % 2 = 0, 1, created_at, '', '', '', '', ''
 			FROM device WHERE org = $1`,
 	} {
-		require.OK(b, w.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
+		require.OK(w.t, w.DB.Update(store.ForAll(ctx), func(tx *store.Tx) error {
 			_, err := tx.ExecContext(ctx, statement, ours)
 			return err
 		}))
 	}
+}
+
+// BenchmarkCountByLastSeen counts among 100,000 devices. Each count has another condition, so that no cache answers it.
+func BenchmarkCountByLastSeen(b *testing.B) {
+	w, ctx := newWorld(b), b.Context()
+	w.insertFleet(100_000)
+	w.Presence.Reported(ours, "t:cold-1000001", time.Now())
+	_, err := w.Count(ctx, root, ours, Filter{})
+	require.OK(b, err)
+	hours := 0
+	for b.Loop() {
+		hours++
+		counts, err := w.Count(ctx, root, ours, Filter{Where: fmt.Sprintf(`last_seen < "%dh ago"`, hours)})
+		if err != nil || counts.Total != 49_999 {
+			b.Fatalf("%d devices, %v", counts.Total, err)
+		}
+	}
+}
+
+// BenchmarkMillion measures a page of 50 among a million described devices, half of them
+// connected and a thousand in alarm. It logs the time and the memory of the first reading.
+func BenchmarkMillion(b *testing.B) {
+	w, ctx := newWorld(b), b.Context()
+	w.insertFleet(1_000_000)
 	for i := range 1000 {
 		w.alarms = w.alarms.With([]string{fmt.Sprint("t:cold-", 1_000_000+i*997, " warm")}, nil)
 	}

@@ -18,19 +18,21 @@ var errNotInSummaries = errors.New("the summaries lack what the condition asks a
 // from the registry. It is for one query.
 type summaryCondition struct {
 	selector.Condition
+	source   reader
 	device   selector.Device
 	infos    map[unique.Handle[string]]string // by firmware
 	gateways map[unique.Handle[records.DeviceName]]string
 }
 
 // newSummaryCondition returns nil if there is no condition, or if summaries do not have its fields.
-func newSummaryCondition(where string) *summaryCondition {
+func newSummaryCondition(source reader, where string) *summaryCondition {
 	condition, err := selector.Parse(where)
-	if err != nil || where == "" || condition.UsesLastSeen || condition.UsesOtherInfo {
+	if err != nil || where == "" || condition.UsesOtherInfo {
 		return nil
 	}
 	return &summaryCondition{
 		Condition: condition,
+		source:    source,
 		infos:     map[unique.Handle[string]]string{},
 		gateways:  map[unique.Handle[records.DeviceName]]string{noGateway: ""},
 	}
@@ -42,7 +44,7 @@ func (c *summaryCondition) canDecide(x *index) bool {
 	return !lacking
 }
 
-func (c *summaryCondition) matches(d *summary) bool {
+func (c *summaryCondition) matches(x *index, d *summary) bool {
 	gateway, ok := c.gateways[d.gateway]
 	if !ok {
 		gateway = d.gateway.Value().String()
@@ -58,5 +60,28 @@ func (c *summaryCondition) matches(d *summary) bool {
 	c.device.Disabled = d.disabled
 	c.device.Info = info
 	c.device.Metadata.JSON = d.metadata()
+	if c.UsesLastSeen {
+		c.device.LastSeen = c.lastSeen(x, d)
+	}
 	return c.Matches(&c.device)
+}
+
+// lastSeen returns the time that devices.LastSeen describes, so that a count agrees with the job that follows it.
+func (c *summaryCondition) lastSeen(x *index, d *summary) int64 {
+	if d.connected {
+		return selector.SeenNow
+	}
+	reportedAt := d.reportedAt
+	if presence := c.source.presence; presence != nil {
+		// In a busy fleet, a summary hears of a report only when that is stored.
+		reportedAt = max(reportedAt, presence.UnstoredReport(c.source.org, d.name(), d.createdAt))
+	}
+	if reportedAt != 0 {
+		return max(d.leftAt, reportedAt)
+	}
+	l := x.link(d)
+	if l.gatewayConnected {
+		return selector.SeenNow
+	}
+	return max(d.leftAt, l.gatewayLeftAt)
 }

@@ -5,9 +5,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/require"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/selector"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // Summaries give the registry's answer, and leave it to the registry once a device does not fit.
@@ -56,4 +62,42 @@ func TestLastSeenInConditions(t *testing.T) {
 		w.expect(Query{Filter: Filter{Where: where}}, strings.Join(want, " "))
 	}
 	w.expect(Query{Filter: Filter{Where: `last_seen < "1y ago"`}}, "")
+}
+
+// Summaries decide last_seen as the registry does, also for reports of which they have not heard yet.
+func TestLastSeenIsDecidedInMemory(t *testing.T) {
+	w := newWorld(t)
+	w.fleet()
+	w.create(records.Device{Type: "u", ID: "disabled", Gateway: "gw:hub"}, records.Device{Type: "u", ID: "talks", Gateway: "gw:hub"})
+	require.OK(t, w.Devices.SetDeviceDisabled(t.Context(), root, ours, "u", "disabled", true))
+	agree := func(conditions ...string) {
+		t.Helper()
+		for _, where := range conditions {
+			if newSummaryCondition(w.readerOf(ours), where) == nil {
+				t.Fatalf("%s reads every device from the database", where)
+			}
+			q := Query{Filter: Filter{Where: where}}
+			got, err := w.choose(t.Context(), root, ours, q)
+			require.OK(t, err)
+			selection, err := store.Read(iam.ForOrg(t.Context(), ours), w.DB, func(tx *store.Tx) (devices.Selection, error) {
+				return w.Devices.WholeOrg(ours).Select(t.Context(), tx, selector.Selector{Where: where})
+			})
+			require.OK(t, err)
+			want, err := selection.Next(iam.ForOrg(t.Context(), ours), w.DB, records.DeviceName{}, 100)
+			require.OK(t, err)
+			slices.SortFunc(want.Devices, compareNames)
+			if len(got.names) == 0 || !slices.Equal(got.names, want.Devices) {
+				t.Errorf("%s: got %v, want %v", where, got.names, want.Devices)
+			}
+		}
+	}
+	all := []string{`last_seen not exists`, `last_seen < "10m ago"`, `last_seen > "10m ago"`, `last_seen > "2999-01-01"`}
+	agree(all...)
+	w.Presence.Reported(ours, "u:talks", time.Now().Add(time.Second))
+	w.Presence.Reported(ours, "t:never", time.Now().Add(-time.Hour)) // before it was created
+	agree(all...)
+	w.Presence.Reported(ours, "t:left", time.Now().Add(time.Second))
+	w.now = time.Now().Add(-30 * time.Minute)
+	w.connect(auth.Gateway, "gw:hub", false)
+	agree(all...)
 }

@@ -106,7 +106,7 @@ func (s *Service) Find(ctx context.Context, a iam.Actor, org auth.OrgID, q Query
 }
 
 func (s *Service) choose(ctx context.Context, a iam.Actor, org auth.OrgID, q Query) (choice, error) {
-	chosen, err := s.chooseWith(ctx, a, org, q, newSummaryCondition(q.Where))
+	chosen, err := s.chooseWith(ctx, a, org, q, newSummaryCondition(s.readerOf(org), q.Where))
 	if errors.Is(err, errNotInSummaries) {
 		return s.chooseWith(ctx, a, org, q, nil)
 	}

@@ -1,7 +1,7 @@
 // Package inventory searches, sorts and counts the devices of an organisation.
 //
 // The two databases have no common kind of index that finds a part of a word, or sorts by a state that is
-// derived from three sources. So the package keeps a summary of each device in memory, about 130
+// derived from three sources. So the package keeps a summary of each device in memory, about 140
 // bytes and its metadata, in blocks. A search skips the blocks that cannot have its words, and a repeated query
 // skips those that have not changed. The summaries of an organisation are read on first use, or at
 // the start if it is large. After that, the registry and presence report the devices that change, and only

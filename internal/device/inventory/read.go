@@ -78,7 +78,7 @@ func (r reader) scan(rows *sql.Rows) (summary, error) {
 	}
 	d := summarise(name, gateway, info)
 	d.disabled, d.connected, d.leftAt = disabled, connected, leftAt
-	d.reportedAt = reportedAt
+	d.createdAt, d.reportedAt = createdAt, reportedAt
 	if r.presence != nil {
 		d.reportedAt = max(reportedAt, r.presence.UnstoredReport(r.org, name, createdAt))
 	}

@@ -19,7 +19,7 @@ type selection struct {
 }
 
 // matches applies the filter, except for its State.
-func (s *selection) matches(d *summary) bool {
+func (s *selection) matches(x *index, d *summary) bool {
 	switch {
 	case s.Type != "" && d.typ.Value() != s.Type,
 		s.Gateway != "" && d.gateway.Value() != records.SplitName(s.Gateway),
@@ -28,7 +28,7 @@ func (s *selection) matches(d *summary) bool {
 		!d.contains(s.terms):
 		return false
 	}
-	return isWithin(s.within, d) && (s.condition == nil || s.condition.matches(d))
+	return isWithin(s.within, d) && (s.condition == nil || s.condition.matches(x, d))
 }
 
 func isWithin(m devices.Matcher, d *summary) bool {
@@ -57,7 +57,7 @@ func (s *selection) scan(x *index, block int, found func(position)) tally {
 	}
 	for i := range b.devices {
 		d := &b.devices[i]
-		if !s.matches(d) {
+		if !s.matches(x, d) {
 			continue
 		}
 		l := x.link(d)

@@ -14,6 +14,7 @@ type summary struct {
 	typ        unique.Handle[string]
 	firmware   unique.Handle[string]
 	gateway    unique.Handle[records.DeviceName]
+	createdAt  int64  // in Unix microseconds
 	leftAt     int64  // when it last disconnected, in Unix microseconds; 0: never
 	reportedAt int64  // when it last asked for updates, or an application or a gateway sent an event for it; 0: never
 	alarms     uint16 // open ones

@@ -48,6 +48,9 @@ func (all *views) of(p *page) *view {
 	if p.channel != "" {
 		return v // readings change without notice
 	}
+	if condition := p.selection.condition; condition != nil && condition.UsesLastSeen {
+		return v // its result changes with time alone
+	}
 	if i := slices.IndexFunc(*all, func(known *view) bool { return known.key == key }); i >= 0 {
 		v = (*all)[i]
 		*all = slices.Delete(*all, i, i+1)
