@@ -8,6 +8,8 @@ import (
 	"encoding/hex"
 	"encoding/pem"
 	"fmt"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -132,16 +134,51 @@ func readFirstCertificate(file string) (*x509.Certificate, error) {
 	return firstCertificate(text)
 }
 
-// hasOtherClients reports whether a file has a certificate that is neither c nor that of a CA.
-func hasOtherClients(text []byte, c *x509.Certificate) bool {
+// certificateBegin matches the first line of a certificate in PEM, also in OpenSSL's TRUSTED form.
+var certificateBegin = regexp.MustCompile(`-----BEGIN [A-Z0-9 ]*CERTIFICATE-----`)
+
+// soleCertificate returns the first certificate of a file, if all others are its chain. Only signatures can tell
+// that, because OpenSSL marks the self-signed certificate of a client as a CA too.
+func soleCertificate(file string, text []byte) (*x509.Certificate, error) {
+	first, err := firstCertificate(text)
+	if err != nil {
+		return nil, err
+	}
+	var all []*x509.Certificate
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		other, err := x509.ParseCertificate(block.Bytes)
-		// A self-signed certificate has no chain, and OpenSSL marks each as a CA.
-		if err == nil && (!other.IsCA || bytes.Equal(c.RawIssuer, c.RawSubject)) && !other.Equal(c) && c.CheckSignatureFrom(other) != nil {
-			return true
+		if c, err := x509.ParseCertificate(block.Bytes); err == nil {
+			all = append(all, c)
 		}
 	}
-	return false
+	const remedy = "put each client's certificate into a file of its own"
+	if len(all) < len(certificateBegin.FindAll(text, -1)) {
+		return nil, hint(remedy, "%s has a certificate that cannot be read, so nothing was revoked", file)
+	}
+	others := slices.DeleteFunc(all, first.Equal)
+	for chain := []*x509.Certificate{first}; len(chain) > 0; chain = chain[1:] {
+		var unrelated []*x509.Certificate
+		for _, other := range others {
+			if hasIssued(other, chain[0]) {
+				chain = append(chain, other)
+			} else {
+				unrelated = append(unrelated, other)
+			}
+		}
+		others = unrelated
+	}
+	if len(others) > 0 {
+		return nil, hint(remedy, "%s has more than one client's certificate, so nothing was revoked: %q is not in the chain of %q",
+			file, others[0].Subject, first.Subject)
+	}
+	return first, nil
+}
+
+// hasIssued reports whether issuer has signed c. A certificate that is signed with its own key has no issuer.
+func hasIssued(issuer, c *x509.Certificate) bool {
+	if bytes.Equal(issuer.RawSubjectPublicKeyInfo, c.RawSubjectPublicKeyInfo) {
+		return false
+	}
+	return issuer.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature) == nil
 }
 
 // identifyCertificate names the certificate of a file in a revocation.
@@ -150,12 +187,9 @@ func identifyCertificate(ctx context.Context, r *remote, file string, in *client
 	if err != nil {
 		return fmt.Errorf("read certificate: %w", err)
 	}
-	c, err := firstCertificate(text)
+	c, err := soleCertificate(file, text)
 	if err != nil {
 		return err
-	}
-	if hasOtherClients(text, c) {
-		return hint("put each into a file of its own", "%s has more than one client's certificate, so nothing was revoked", file)
 	}
 	if holder, err := ca.PrincipalOf(c); err == nil && string(holder.Org) != r.org {
 		return hint("add --org "+string(holder.Org), "%s is a certificate of another organisation, so nothing was revoked", file)

@@ -39,7 +39,9 @@ func (v Revocation) outsideScope() (from string, args []any) {
 
 const insertRevocation = `INSERT INTO outside_revocation (org, serial, key_hash, reason, revoked_at) `
 
-const unrevoked = ` AND NOT EXISTS (SELECT 1 FROM outside_revocation r
+const unrevoked = ` AND NOT ` + isRevoked
+
+const isRevoked = `EXISTS (SELECT 1 FROM outside_revocation r
 	WHERE r.org = c.org AND r.serial = c.serial AND r.key_hash IN (c.key_hash, '` + AnyKey + `'))`
 
 // countOutside counts the certificates that v would revoke among those that KeepMQ did not issue.
@@ -59,9 +61,6 @@ func countOutside(ctx context.Context, tx *store.Tx, v Revocation) (Hit, error) 
 	if v.Device != "" {
 		hit.Devices = min(hit.Devices, 1)
 	}
-	if v.Serial != "" && v.Key == "" && hit.Certificates > 1 {
-		return Hit{}, errs.E(errs.Conflict, "%d certificates have this serial; also name the authority, device, user or key (--file)", hit.Certificates)
-	}
 	if key := cmp.Or(v.Key, v.Fingerprint); key != "" { // it need not have been seen
 		const q = `SELECT 1 - COUNT(*) FROM outside_revocation WHERE org = $1 AND serial = $2 AND key_hash = $3`
 		if err := tx.QueryRowContext(ctx, q, v.Org, v.Serial, key).Scan(&hit.Certificates); err != nil {
@@ -69,6 +68,23 @@ func countOutside(ctx context.Context, tx *store.Tx, v Revocation) (Hit, error) 
 		}
 	}
 	return hit, nil
+}
+
+// checkSerialIsUnique refuses a revocation by serial number that fits several certificates, since each CA has its own numbers.
+// Revoked ones count too, or a repeated command would hit the next. live is how many v would revoke.
+func checkSerialIsUnique(ctx context.Context, tx *store.Tx, v Revocation, live int64) error {
+	if v.Serial == "" || v.Key != "" || live == 0 {
+		return nil
+	}
+	from, args := v.outsideScope()
+	revoked, err := store.Value[int64](ctx, tx, `SELECT COUNT(*)`+from+` AND `+isRevoked, args...)
+	if err != nil {
+		return fmt.Errorf("count revoked certificates: %w", err)
+	}
+	if live+revoked > 1 {
+		return errs.E(errs.Conflict, "%d certificates have this serial; also name the authority, device, user or key (--file)", live+revoked)
+	}
+	return nil
 }
 
 // revokeOutside revokes the certificates that countOutside counts. It returns the principals whose connections may have to end.

@@ -224,7 +224,7 @@ func (r *Service) Revoke(ctx context.Context, a iam.Actor, v Revocation) (Hit, e
 		e.Affected = widened
 		return e, err
 	})
-	if err == nil && v.Key != "" && !plan.asksIssuer {
+	if err == nil && v.Key != "" && !plan.asksIssuer && !plan.sparesOurs {
 		err = r.revokeReadmitted(ctx, a, v)
 	}
 	return plan.total(), err
@@ -269,6 +269,7 @@ func countExpired(ctx context.Context, tx *store.Tx, s ca.Scope, now time.Time) 
 // A revocationPlan divides a revocation between the certificates that KeepMQ issued and the others.
 type revocationPlan struct {
 	asksIssuer      bool
+	sparesOurs      bool // a certificate of ours has the serial number, but another key
 	issued, outside Hit
 	expired         int64 // devices whose newest certificate has expired, but might still be renewed
 }
@@ -286,14 +287,21 @@ func (p *revocationPlan) countOutside(ctx context.Context, tx *store.Tx, v Revoc
 		return nil // the one certificate is ours
 	}
 	p.outside, err = countOutside(ctx, tx, v)
+	if err != nil {
+		return err
+	}
 	if v.Device != "" && p.issued.Devices+p.expired > 0 {
 		p.outside.Devices = 0 // it has both kinds
 	}
-	return err
+	return checkSerialIsUnique(ctx, tx, v, p.total().Certificates)
 }
 
 func (r *Service) planRevocation(ctx context.Context, v Revocation) (p revocationPlan, err error) {
-	p.asksIssuer = v.User == "" && v.Fingerprint == ""
+	p.sparesOurs, err = r.issuedToOtherKey(ctx, v)
+	if err != nil {
+		return p, err
+	}
+	p.asksIssuer = v.User == "" && v.Fingerprint == "" && !p.sparesOurs
 	var unknownAuthority error
 	if p.asksIssuer {
 		p.issued.Certificates, p.issued.Devices, err = r.core.Issuer.Count(ctx, v.Scope)

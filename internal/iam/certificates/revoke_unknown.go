@@ -2,6 +2,8 @@ package certificates
 
 import (
 	"context"
+	"encoding/hex"
+	"fmt"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/warning"
@@ -21,6 +23,20 @@ func (v Revocation) exactKey() string {
 	return v.Key
 }
 
+// issuedToOtherKey reports whether KeepMQ has issued a certificate with the serial number of v, but not for its key.
+// Any other CA can choose the same number.
+func (r *Service) issuedToOtherKey(ctx context.Context, v Revocation) (bool, error) {
+	if v.exactKey() == "" {
+		return false, nil
+	}
+	key, err := hex.DecodeString(v.Key)
+	if err != nil {
+		return false, fmt.Errorf("decode key: %w", err)
+	}
+	const q = `SELECT EXISTS (SELECT 1 FROM device_certificate WHERE org = $1 AND serial = $2 AND key_hash <> $3)`
+	return store.Value[bool](ctx, r.core.DB, q, v.Org, v.Serial, key)
+}
+
 // checkEffective refuses to revoke a single certificate if its client might still be able to connect with it.
 func (r *Service) checkEffective(ctx context.Context, v Revocation, p revocationPlan) error {
 	switch {
@@ -36,13 +52,32 @@ func (r *Service) checkEffective(ctx context.Context, v Revocation, p revocation
 	case p.total().Certificates > 0:
 		return nil
 	}
-	const q = `SELECT EXISTS (SELECT 1 FROM outside_revocation WHERE org = $1 AND serial = $2)
-		OR EXISTS (SELECT 1 FROM (` + ca.RevokedSerials + `) AS revoked WHERE serial = $2)`
-	revoked, err := store.Value[bool](ctx, r.core.DB, q, v.Org, v.Serial)
-	if err != nil {
+	return r.checkRevokedBefore(ctx, v)
+}
+
+// checkRevokedBefore accepts a serial number that hits nothing only if the certificate that it means is revoked already.
+func (r *Service) checkRevokedBefore(ctx context.Context, v Revocation) error {
+	const q = `SELECT EXISTS (SELECT 1 FROM outside_revocation WHERE org = $1 AND serial = $2 AND key_hash = '` + AnyKey + `')
+			OR EXISTS (SELECT 1 FROM (` + ca.RevokedSerials + `) AS revoked WHERE serial = $2),
+		EXISTS (SELECT 1 FROM outside_revocation WHERE org = $1 AND serial = $2),
+		(SELECT COUNT(*) FROM client_authority WHERE org = $1)`
+	var certain, revoked bool
+	var authorities int64
+	err := store.Row(ctx, r.core.DB, q, v.Org, v.Serial).Scan(&certain, &revoked, &authorities)
+	if err != nil || certain {
 		return err
 	}
-	if revoked {
+	switch {
+	case v.Authority+v.Type+v.User != "": // the revoked one must be theirs
+		from, args := v.outsideScope()
+		found, err := store.Value[bool](ctx, r.core.DB, `SELECT EXISTS (SELECT 1`+from+`)`, args...)
+		if err != nil || found {
+			return err
+		}
+	case revoked && authorities > 1:
+		return errs.E(errs.Conflict, "serial: one certificate with this number was revoked before, but each of the %d CAs of organisation %s "+
+			"may have issued one, so nothing was revoked; also name the authority, or use --file", authorities, v.Org)
+	case revoked:
 		warning.From(ctx).Add("one certificate with this serial number was revoked before; if another CA has issued one too, revoke that by its file")
 		return nil
 	}

@@ -1,6 +1,9 @@
 package certificates_test
 
 import (
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/hex"
 	"testing"
 	"time"
 
@@ -76,4 +79,51 @@ func TestSerialAloneRevokesACertificateOfAnOwnCA(t *testing.T) {
 	require.OK(t, revokeIn(t, w, "plant1", certificates.SerialOf(used), certificates.AnyKey, ""))
 	_, err := w.Verifier.Renew(t.Context(), open.Ref())
 	iamtest.WantCode(t, err, errs.Unauthenticated)
+}
+
+func TestSerialOfTwoOwnCAs(t *testing.T) {
+	w := iamtest.Plants(t)
+	first, second := iamtest.NewFactory(t, w), iamtest.NewFactory(t, w)
+	for _, f := range []*iamtest.Factory{first, second} {
+		f.AddTo("plant1", authorities.ClientAuthority{Identity: ca.IdentityCommonName, RegisterUsers: true, Most: 9})
+	}
+	ann, bob, cat := first.Named("ann"), second.Named("bob"), second.Named("cat")
+	serial := certificates.SerialOf(ann) // and bob's
+	revoke := func(by *iamtest.Factory) error {
+		scope := ca.Scope{Org: "plant1", Serial: serial, Authority: hex.EncodeToString(by.Cert.SubjectKeyId)}
+		return iamtest.Second(w.Certificates.Revoke(t.Context(), w.Admin, certificates.Revocation{Scope: scope, Reason: "cessation"}))
+	}
+	w.SignsIn(t, iamtest.Showing(ann), "user:plant1:ann")
+	w.SignsIn(t, iamtest.Showing(cat), "user:plant1:cat")
+	require.OK(t, revokeIn(t, w, "plant1", serial, "", ""))
+	require.OK(t, revoke(first))
+
+	// Ann's revocation does not pass for that of Bob, who has not been seen.
+	iamtest.WantCode(t, revokeIn(t, w, "plant1", serial, "", ""), errs.Conflict)
+	iamtest.WantCode(t, revoke(second), errs.NotFound)
+
+	// Nor does it hit him when it is repeated.
+	w.SignsIn(t, iamtest.Showing(bob), "user:plant1:bob")
+	iamtest.WantCode(t, revokeIn(t, w, "plant1", serial, "", ""), errs.Conflict)
+	w.SignsIn(t, iamtest.Showing(bob), "user:plant1:bob")
+	require.OK(t, revoke(second))
+	w.SignsIn(t, iamtest.Showing(bob), "")
+}
+
+func TestOwnCAUsesASerialOfOurs(t *testing.T) {
+	w := iamtest.NewWorld(t)
+	org, _ := w.Simple(t)
+	ours := w.Enrolled(t, org)
+	theirs := iamtest.NewFactory(t, w).Sign(&x509.Certificate{SerialNumber: ours.SerialNumber, Subject: pkix.Name{CommonName: "ann"}})
+	outside := certificates.Outside{Shown: certificates.ShownOf(theirs), Org: org, Ends: theirs.NotAfter}
+	require.OK(t, certificates.RecordOutside(t.Context(), w.Certificates, outside))
+	iamtest.WantCode(t, revokeIn(t, w, org, outside.Serial, "", ""), errs.Conflict)
+
+	require.OK(t, revokeIn(t, w, org, outside.Serial, outside.Key, ""))
+	w.SignsIn(t, iamtest.CertLogin(org, "t:d", ours), "device:"+string(org)+":t:d")
+	if _, err := certificates.CheckOutside(t.Context(), w.Certificates, outside); err == nil {
+		t.Error("the certificate that was named is still valid")
+	}
+	require.OK(t, revokeIn(t, w, org, outside.Serial, certificates.ShownOf(ours).Key, ""))
+	w.SignsIn(t, iamtest.CertLogin(org, "t:d", ours), "")
 }
