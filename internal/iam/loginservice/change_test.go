@@ -124,3 +124,20 @@ func TestServiceThatRefusesWith404(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 }
+
+// A new user would end the sessions of the client of its name, so that needs consent, from the moment of the login.
+func TestUserTakesAClientsNameOnlyWithConsent(t *testing.T) {
+	f := newFleet(t)
+	grant := f.logsIn("p1")
+	user := records.User{Org: plant, Name: "p1"}
+	for range 2 {
+		_, _, err := f.Users.CreateUser(t.Context(), f.Admin, user)
+		iamtest.WantCode(t, err, errs.Conflict)
+		f.mentions(err, "delete its sessions")
+		f.publishes(grant, "site/p1/a")
+		f.status() // stores the login
+	}
+	user.Replace = true
+	_, _, err := f.Users.CreateUser(t.Context(), f.Admin, user)
+	require.OK(t, err)
+}

@@ -6,6 +6,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // A Service holds the state of this part of the registry. It is safe for concurrent use.
@@ -16,6 +17,8 @@ type Service struct {
 	credentials *credentials.Service
 	importing   chan struct{} // a semaphore for checks of imported hashes
 
+	// HasPendingLogin reports whether a login service has accepted a name, and that login is not stored yet. Set it before the first use.
+	HasPendingLogin func(org auth.OrgID, name string) bool
 }
 
 // New returns a Service that works on the store of c.

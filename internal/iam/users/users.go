@@ -55,12 +55,17 @@ func (r *Service) createUser(ctx context.Context, a iam.Actor, u records.User, m
 	var made records.User
 	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		made = u
+		made.Replace = false
 		if err := r.insertUser(ctx, tx, &made, f); err != nil {
 			return iam.Effect{}, err
 		}
-		replaces, err := records.IsLoginClient(ctx, tx, u.Org, u.Name)
+		replaces, err := r.isLoginClient(ctx, tx, u)
 		if err != nil {
 			return iam.Effect{}, err
+		}
+		if replaces && !u.Replace {
+			return iam.Effect{}, errs.E(errs.Conflict, "name: %q is a client of the login service. A user of that name would disconnect it without "+
+				"its will, and delete its sessions with their queued messages. To accept that, run keepmq user create with --replace", u.Name)
 		}
 		if replaces {
 			iam.Warn(ctx, tx, "this user replaces the login service's client %q, whose sessions and queued messages are deleted", u.Name)
@@ -74,6 +79,15 @@ func (r *Service) createUser(ctx context.Context, a iam.Actor, u records.User, m
 		return records.User{}, secret.String{}, err
 	}
 	return made, f.Token, nil
+}
+
+// isLoginClient reports whether the name of a new user has logged in through the login service.
+func (r *Service) isLoginClient(ctx context.Context, tx *store.Tx, u records.User) (bool, error) {
+	// A login stays pending until it is stored, so this order misses none.
+	if r.HasPendingLogin != nil && r.HasPendingLogin(u.Org, u.Name) {
+		return true, nil
+	}
+	return records.IsLoginClient(ctx, tx, u.Org, u.Name)
 }
 
 func (r *Service) insertUser(ctx context.Context, tx *store.Tx, u *records.User, f tokens.Fresh) error {

@@ -260,5 +260,5 @@ func TestUserReplacesALoginClientWithAWarning(t *testing.T) {
 	f := newLoginFleet(t)
 	same(t, "the login", f.connect(pump("p1")), nil)
 	f.shows("login-service clients fleet", "p1")
-	contains(t, f.keepmq("user", "create", "p1"), "replaces the login service's client")
+	contains(t, f.keepmq("user", "create", "p1", "--replace"), "replaces the login service's client")
 }
