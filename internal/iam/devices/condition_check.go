@@ -8,6 +8,7 @@ import (
 	"math"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/warning"
@@ -28,7 +29,8 @@ const (
 	searchedInWrite = 20_000
 )
 
-// CheckCondition refuses a condition that names a type, a gateway or a key of the metadata that does not exist for x.
+// CheckCondition refuses a condition that names a type, a gateway or a key of the metadata that does not exist for x,
+// or that excludes devices by a pattern which matches none.
 // Whatever acts on the chosen devices calls it once, before it starts.
 func (x Reach) CheckCondition(ctx context.Context, from store.Viewer, where string) error {
 	condition, err := selector.Parse(where)
@@ -109,6 +111,9 @@ func (x Reach) checkNames(ctx context.Context, from store.Viewer, names []select
 }
 
 func (x Reach) checkName(ctx context.Context, tx *store.Tx, name selector.Name, most int) error {
+	if name.Pattern != "" {
+		return x.checkPattern(ctx, tx, name, most)
+	}
 	switch name.Field {
 	case selector.EmptyValue:
 		return errs.E(errs.Invalid, `the condition has an empty value or pattern, as after an unset variable; give a value, or write "exists" or "not exists"`)
@@ -161,38 +166,83 @@ func (x Reach) hasDevice(ctx context.Context, tx *store.Tx, condition string, ar
 	return store.Value[bool](ctx, tx, `SELECT EXISTS (SELECT 1`+records.FromDevices+`AND `+condition+` AND `+reached+`)`, args...)
 }
 
-// plainKey matches a key that JSON writes without escapes.
-var plainKey = regexp.MustCompile(`^[\w -]+$`)
+// plainText matches a text that JSON writes without escapes.
+var plainText = regexp.MustCompile(`^[\w .:-]+$`)
 
-// errKeyFound ends the search for a key.
-var errKeyFound = errors.New("a device has the key")
-
-// checkKey looks for the first device with a key. The database skips those whose metadata lacks even its text.
+// checkKey refuses a key of the metadata that no device has.
 func (x Reach) checkKey(ctx context.Context, tx *store.Tx, name selector.Name, most int) error {
-	pattern := `{%`
-	if plainKey.MatchString(name.LastKey()) {
-		pattern = `%"` + name.LastKey() + `"%`
+	hint := `{%`
+	if plainText.MatchString(name.LastKey()) {
+		hint = `%"` + name.LastKey() + `"%`
 	}
-	reached, args := x.Where("d", []any{x.org, pattern, most})
-	query := `SELECT m FROM (SELECT ` + records.OwnersMetadata + ` AS m` + records.FromDevices + `AND ` + reached + ` LIMIT $3) AS searched WHERE m LIKE $2`
-	var d selector.Device
-	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
-		if err := rows.Scan(&d.Metadata.JSON); err != nil {
+	found, err := x.search(ctx, tx, name, hint, most)
+	if err != nil || found {
+		return err
+	}
+	return errs.E(errs.Invalid, "no device has %s%s; check its spelling and case, or also test it with exists", name.Text, searched(most))
+}
+
+// checkPattern refuses a pattern that matches no device, or no type.
+func (x Reach) checkPattern(ctx context.Context, tx *store.Tx, name selector.Name, most int) error {
+	if name.Field == "type" { // which may have no device yet
+		types, err := store.Column[string](ctx, tx, `SELECT id FROM device_type WHERE org = $1`, x.org)
+		matches := func(id string) bool { return name.IsOf(&selector.Device{DeviceName: records.DeviceName{Type: id}}) }
+		if err != nil || slices.ContainsFunc(types, matches) {
 			return err
 		}
-		if name.IsKeyOf(&d) {
-			return errKeyFound
+		return errs.E(errs.Invalid, "no device type is like %.40q; check its spelling and case with keepmq type list", name.Pattern)
+	}
+	hint := "%"
+	for part := range strings.SplitSeq(name.Pattern, "*") {
+		if plainText.MatchString(part) {
+			hint += part + "%"
+		}
+	}
+	found, err := x.search(ctx, tx, name, hint, most)
+	if err != nil || found {
+		return err
+	}
+	return errs.E(errs.Invalid, `no device has %s like %.40q%s, so it excludes none; check its spelling and case, or also test the field with exists`,
+		name.Text, name.Pattern, searched(most))
+}
+
+// searched returns the words that tell of a limited search.
+func searched(most int) string {
+	if most == anyNumber {
+		return ""
+	}
+	return fmt.Sprint(", among the first ", most)
+}
+
+// errFound ends a search.
+var errFound = errors.New("a device has the name")
+
+// search reports whether one of the first devices has a key or matches a pattern.
+// The database skips those whose stored text is not even LIKE hint.
+func (x Reach) search(ctx context.Context, tx *store.Tx, name selector.Name, hint string, most int) (bool, error) {
+	var d selector.Device
+	column, text := `d.info`, &d.Info
+	switch name.Field {
+	case "id":
+		column, text = `d.id`, &d.ID
+	case "gateway":
+		column, text = gatewayColumn, &d.Gateway
+	case "metadata":
+		column, text = records.OwnersMetadata, &d.Metadata.JSON
+	}
+	reached, args := x.Where("d", []any{x.org, hint, most})
+	query := `SELECT m FROM (SELECT ` + column + ` AS m` + records.FromDevices + `AND ` + reached + ` LIMIT $3) AS searched WHERE m LIKE $2`
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
+		if err := rows.Scan(text); err != nil {
+			return err
+		}
+		if name.IsOf(&d) {
+			return errFound
 		}
 		return nil
 	}, query, args...)
-	if errors.Is(err, errKeyFound) {
-		return nil
+	if errors.Is(err, errFound) {
+		return true, nil
 	}
-	if err != nil {
-		return fmt.Errorf("look for a key of the metadata: %w", err)
-	}
-	if most != anyNumber {
-		return errs.E(errs.Invalid, "no device has %s, among the first %d; check its spelling and case, or also test it with exists", name.Text, most)
-	}
-	return errs.E(errs.Invalid, "no device has %s; check its spelling and case, or also test it with exists", name.Text)
+	return false, errs.While("look for a name of a condition", err)
 }

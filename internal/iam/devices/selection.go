@@ -189,6 +189,9 @@ func (s Selection) Count(ctx context.Context, from store.Viewer) (int, error) {
 	return count, err
 }
 
+// gatewayColumn is the gateway of a device d, as TYPE:ID.
+const gatewayColumn = `CASE d.gateway_id WHEN '' THEN '' ELSE d.gateway_type || ':' || d.gateway_id END`
+
 // columns returns the columns that scan reads for a device d. The third says whether d is within reach and in
 // the group, if any. If that were a WHERE condition, one statement could run through the whole fleet.
 func (s Selection) columns(q *iam.Statement, group string) string {
@@ -199,7 +202,7 @@ func (s Selection) columns(q *iam.Statement, group string) string {
 	}
 	columns := "d.type, d.id, " + allowed
 	if s.condition.UsesLink {
-		columns += `, CASE d.gateway_id WHEN '' THEN '' ELSE d.gateway_type || ':' || d.gateway_id END, d.disabled`
+		columns += ", " + gatewayColumn + ", d.disabled"
 	}
 	if s.condition.UsesInfo {
 		columns += ", d.info"

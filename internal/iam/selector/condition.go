@@ -20,7 +20,7 @@ type Condition struct {
 	UsesOtherInfo, UsesLink bool
 
 	names        []Name
-	optionalKeys []string // of the metadata; exists tests them
+	optionalKeys []string // the fields that exists tests
 }
 
 type predicate func(*Device) bool
@@ -67,6 +67,11 @@ func exists(f field) predicate {
 		value := f.of(d)
 		return value != nil && value != ""
 	}
+}
+
+func like(f field, pattern string) predicate {
+	parts := strings.Split(pattern, "*")
+	return having(f, func(value string) bool { return matchesPattern(value, parts) })
 }
 
 // A literal is the right side of a comparison.

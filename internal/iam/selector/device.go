@@ -101,8 +101,11 @@ type field struct {
 
 var escapeQuotes = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 
-// key returns how a condition can name a field of the metadata.
+// key returns how a condition can name the field.
 func (f field) key() string {
+	if f.name != "metadata" {
+		return f.name
+	}
 	var text strings.Builder
 	text.WriteString(f.name)
 	for _, key := range f.path {

@@ -186,9 +186,9 @@ func (p *parser) comparison(f field) (predicate, error) {
 		if !p.tokens[0].quoted || !strings.Contains(p.tokens[0].text, "*") {
 			return nil, p.expected(`a pattern in which * stands for any text, such as "pump-*"`)
 		}
-		parts := strings.Split(p.next().text, "*")
-		p.noteKey(f, strings.Join(parts, ""))
-		return having(f, func(value string) bool { return matchesPattern(value, parts) }), nil
+		pattern := p.next().text
+		p.notePattern(f, pattern)
+		return like(f, pattern), nil
 	}
 	return nil, p.expected("=, !=, <, <=, >, >=, in, like or exists")
 }

@@ -61,9 +61,9 @@ func TestNames(t *testing.T) {
 		`not (type != "a" or gateway in ("g:1", "")) and id not like "x*"`)
 	var got []string
 	for _, n := range c.Names() {
-		got = append(got, fmt.Sprint(n.Text, " ", n.Negated))
+		got = append(got, fmt.Sprint(n.Text, n.Pattern, " ", n.Negated))
 	}
-	if err != nil || !slices.Equal(got, []string{`metadata["a"]["b"] false`, "a false", "g:1 true", " true"}) {
+	if err != nil || !slices.Equal(got, []string{`metadata["a"]["b"] false`, "a false", "g:1 true", " true", "idx* true"}) {
 		t.Errorf("got %q, %v", got, err)
 	}
 }
