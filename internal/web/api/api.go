@@ -82,6 +82,7 @@ type server struct {
 	log         *slog.Logger
 	documents   func() (programs, people []byte) // OpenAPI, and the same as a page
 	mux         *http.ServeMux
+	schemas     huma.Registry
 	tagged      map[string]bool // paths of what has a tag
 	conditional map[string]bool // patterns of the changes that honour If-Match
 

@@ -2,8 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -31,21 +29,6 @@ type DeviceFilter struct {
 	State   string `json:"state,omitempty" enum:"connected,away,disabled,online,offline,refused,alarm" doc:"As in the list of devices. Connected and away, which is connected before and not now, count only its own connection, and do not go with search or where."`
 	Search  string `json:"search,omitempty" minLength:"1" maxLength:"200" doc:"As in the list of devices."`
 	Where   string `json:"where,omitempty" minLength:"1" doc:"A condition, as in the list of devices."`
-}
-
-// UnmarshalJSON refuses null, which jq and Python make of an unset variable.
-func (f *DeviceFilter) UnmarshalJSON(text []byte) error {
-	var fields map[string]*string
-	if err := json.Unmarshal(text, &fields); err != nil {
-		return err
-	}
-	for name, value := range fields {
-		if value == nil {
-			return fmt.Errorf("filter.%.40s is null; give it a value, or leave it out", name)
-		}
-	}
-	type plain DeviceFilter
-	return json.Unmarshal(text, (*plain)(f))
 }
 
 // NewDeviceJob is one thing to do with many devices: those named, or all that a filter finds.

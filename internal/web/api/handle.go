@@ -152,5 +152,5 @@ func (s *server) completeChange(op *huma.Operation) {
 		op.Parameters = append(op.Parameters, matchParam())
 		op.Errors = append(op.Errors, http.StatusPreconditionFailed)
 	}
-	op.Middlewares = append(op.Middlewares, sendWarnings)
+	op.Middlewares = append(op.Middlewares, s.checkBody, sendWarnings)
 }

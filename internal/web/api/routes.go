@@ -11,6 +11,7 @@ import (
 // routes registers every route of the API. A resource's operations are in its own file, beside its types.
 func (s *server) routes(mux *http.ServeMux, a huma.API) {
 	r := router{server: s, api: a}
+	s.schemas = a.OpenAPI().Components.Schemas
 	s.tagged = map[string]bool{}
 	s.conditional = map[string]bool{}
 	for _, item := range listedItems {
