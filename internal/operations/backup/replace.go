@@ -1,8 +1,10 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -57,7 +59,7 @@ func (r *replacement) run(ctx context.Context) error {
 	return err
 }
 
-// plan sorts the tables into small and large.
+// plan refuses a backup that cannot be restored completely, and sorts the tables into small and large.
 func (r *replacement) plan(ctx context.Context) error {
 	isRestoring := func(tx *store.Tx) (bool, error) { return records.OrgRestoring(ctx, tx, r.org) }
 	incomplete, err := store.Read(ctx, r.state, isRestoring)
@@ -76,11 +78,39 @@ func (r *replacement) plan(ctx context.Context) error {
 		return err
 	}
 	all = all.ForSQLite().Without("data_key") // its row is merged, not copied
+	if err := r.checkConflicts(ctx, all); err != nil {
+		return err
+	}
 	// The tables in current are restored with a new organisation's row, because a second attempt would leave them alone.
 	r.large, err = r.batches().Large(ctx, all.Without(current...), r.DB, r.state)
 	r.small = all.Without(r.large.Names()...)
 	r.closes = interrupted || len(r.large) > 0
 	return err
+}
+
+// movable names the things that one organisation can give up and another can take, by table.
+var movable = map[string]string{"client_authority_key": "certificate authority", "org_server_name": "host name"}
+
+// checkConflicts refuses a backup with a row whose unique key belongs to another organisation now.
+func (r *replacement) checkConflicts(ctx context.Context, schema dump.Schema) error {
+	exists, err := store.Read(ctx, r.DB, func(tx *store.Tx) (bool, error) { return records.OrgExists(ctx, tx, r.org) })
+	if err != nil {
+		return err
+	}
+	if exists {
+		schema = schema.Without(current...)
+	}
+	conflicts, err := r.batches().Conflicts(ctx, schema, r.state, r.DB)
+	if err != nil || len(conflicts) == 0 {
+		return err
+	}
+	var taken []string
+	for _, c := range conflicts {
+		thing := cmp.Or(movable[c.Table], "record in "+c.Table)
+		taken = append(taken, fmt.Sprintf("a %s that organisation %s has now", thing, c.Holder))
+	}
+	return errs.E(errs.Conflict, "nothing was restored: the backup has %s, and only one organisation can have it; "+
+		"remove it there, or choose another backup with --at", some(taken, ", and "))
 }
 
 func (r *replacement) batches() dump.Batches {

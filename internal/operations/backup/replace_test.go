@@ -129,3 +129,40 @@ func TestRestoreDoesNotUndoADeletion(t *testing.T) {
 	require.OK(t, p.Close())
 	expectError(t, in.restoreWith(restore, noHook), "was deleted")
 }
+
+func (in *installation) exec(query string, args ...any) {
+	in.t.Helper()
+	ctx := store.ForAll(in.t.Context())
+	require.OK(in.t, in.DB.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, query, args...) }))
+}
+
+// https://github.com/thin-edge/thin-edge.io/issues/1572
+func TestRestoreRefusesAnAuthorityThatHasMoved(t *testing.T) {
+	in, plant, _ := largePlant(t)
+	other := in.newOrg("Other")
+	in.exec(`INSERT INTO client_authority_key (key_hash, org) VALUES ('key', $1)`, plant)
+	in.backUp()
+	in.exec(`UPDATE client_authority_key SET org = $1`, other)
+
+	expectError(t, in.restoreWith(in.restoreOf(plant), noHook), "a certificate authority that organisation "+string(other)+" has now")
+	in.expectDisabled(plant, false)
+	in.expectPumps(plant, "a", "b", "c", "d")
+
+	in.exec(`DELETE FROM client_authority_key`)
+	require.OK(t, in.restoreWith(in.restoreOf(plant), noHook))
+}
+
+func TestRestoreLeavesHostNamesAsTheyAre(t *testing.T) {
+	in, plant, _ := largePlant(t)
+	ctx, names, other := t.Context(), in.Registry.Hostnames, in.newOrg("Other")
+	require.OK(t, names.GiveServerName(ctx, in.admin, plant, "old.example.com"))
+	in.backUp()
+	require.OK(t, names.TakeServerName(ctx, in.admin, plant, "old.example.com"))
+	require.OK(t, names.GiveServerName(ctx, in.admin, other, "old.example.com"))
+	require.OK(t, names.GiveServerName(ctx, in.admin, plant, "new.example.com"))
+
+	require.OK(t, in.restoreWith(in.restoreOf(plant), noHook))
+	in.expectDisabled(plant, false)
+	require.OK(t, names.TakeServerName(ctx, in.admin, other, "old.example.com"))
+	require.OK(t, names.TakeServerName(ctx, in.admin, plant, "new.example.com"))
+}

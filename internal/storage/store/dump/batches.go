@@ -71,15 +71,19 @@ func (b Batches) Empty(ctx context.Context, s Schema, db store.DB) error {
 }
 
 func (b Batches) someKeys(ctx context.Context, t *table, db store.DB) ([][]any, error) {
-	fields := func(key *[]any) []any {
-		*key = make([]any, len(t.key))
-		into := make([]any, len(t.key))
+	return store.Collect(ctx, db, anyFields(len(t.key)), `SELECT `+quoted(t.key)+` FROM `+t.name+` WHERE `+t.where(true)+` LIMIT $2`, b.Org, b.Size)
+}
+
+// anyFields lets store.Collect read rows of n columns of any type.
+func anyFields(n int) func(*[]any) []any {
+	return func(key *[]any) []any {
+		*key = make([]any, n)
+		into := make([]any, n)
 		for i := range into {
 			into[i] = &(*key)[i]
 		}
 		return into
 	}
-	return store.Collect(ctx, db, fields, `SELECT `+quoted(t.key)+` FROM `+t.name+` WHERE `+t.where(true)+` LIMIT $2`, b.Org, b.Size)
 }
 
 func (b Batches) delete(ctx context.Context, t *table, keys [][]any) error {
