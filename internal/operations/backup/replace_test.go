@@ -3,7 +3,9 @@ package backup
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/require"
@@ -12,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/operations/backup/archive"
 	"github.com/keepmq/keepmq/internal/operations/backup/place"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -165,4 +168,40 @@ func TestRestoreLeavesHostNamesAsTheyAre(t *testing.T) {
 	in.expectDisabled(plant, false)
 	require.OK(t, names.TakeServerName(ctx, in.admin, other, "old.example.com"))
 	require.OK(t, names.TakeServerName(ctx, in.admin, plant, "new.example.com"))
+}
+
+func TestBackupOfAPartlyRestoredOrganisationIsNotWhole(t *testing.T) {
+	in, plant, restore := largePlant(t)
+	ctx := t.Context()
+	require.OK(t, in.SetRetention(ctx, in.admin, Retention{Forever: true}))
+	err := in.restoreWith(restore, func(n int) error {
+		if n > 3 {
+			return errors.New("crash")
+		}
+		return nil
+	})
+	expectError(t, err, "restore it again")
+	in.backUp()
+
+	status, err := in.Status(ctx, in.admin)
+	require.OK(t, err)
+	if p := status.Places[0]; len(p.Damaged) != 1 || !p.Damaged[0].Equal(p.Last()) {
+		t.Errorf("of %v, the damaged backups are %v, want the last", p.Backups, p.Damaged)
+	}
+	expectError(t, in.finish(in.Verify(in.admin)), string(plant)+" was only partly restored")
+
+	// A drill fails on whatever a restore into a folder reports as lost.
+	src, err := in.unlock(in.operator)
+	require.OK(t, err)
+	dir := t.TempDir()
+	state, err := src.LoadState(ctx, filepath.Join(dir, "state.db"))
+	require.OK(t, err)
+	defer state.Close()
+	sealed.Use(state, in.Ring)
+	into := in.Stores
+	into.DB = state
+	require.OK(t, src.Finish(ctx, dir, into))
+	if lost := src.Lost(); len(lost) != 1 || !strings.Contains(lost[0], string(plant)) {
+		t.Errorf("lost: %q", lost)
+	}
 }

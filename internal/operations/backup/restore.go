@@ -108,6 +108,9 @@ func (src *Source) Finish(ctx context.Context, dir string, into Stores) error {
 			return err
 		}
 	}
+	if err := src.noteIncomplete(ctx, into.DB); err != nil {
+		return err
+	}
 	if err := src.checkLosses(); err != nil {
 		return err
 	}
@@ -130,6 +133,21 @@ func (src *Source) Finish(ctx context.Context, dir string, into Stores) error {
 		}
 		return src.quarantineLost(ctx, tx)
 	})
+}
+
+// noteIncomplete adds a loss for each organisation that the server had only partly restored when it made the backup.
+// It asks the state, because the index of an older backup does not say so.
+func (src *Source) noteIncomplete(ctx context.Context, state store.DB) error {
+	orgs, err := store.Column[auth.OrgID](store.ForAll(ctx), state, records.RestoringOrgs+` ORDER BY id`)
+	if err != nil {
+		return err
+	}
+	for _, org := range orgs {
+		src.lose(org, "an unknown part, because it was only partly restored when the backup was made; "+
+			"it stays disabled until you restore it from an earlier backup with --org and --at")
+		src.losses[len(src.losses)-1].beforeBackup = true
+	}
+	return nil
 }
 
 // fill restores an organisation's data outside the SQL state.

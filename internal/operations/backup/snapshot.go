@@ -23,12 +23,13 @@ const rowsPerPace = 8
 // A snapshot is the state of all stores at one moment. The SQL rows are spooled, because a transaction must not
 // stay open during a slow upload. A goroutine spools them while the other stores are read.
 type snapshot struct {
-	time     time.Time
-	messages engine.Snapshot
-	history  tsdb.Snapshot
-	spool    *archive.Spool
-	state    map[string]*spooledRows
-	about    map[string]about // a part's Rows are valid once its rows are ready
+	time      time.Time
+	messages  engine.Snapshot
+	history   tsdb.Snapshot
+	spool     *archive.Spool
+	state     map[string]*spooledRows
+	about     map[string]about // a part's Rows are valid once its rows are ready
+	restoring []string         // the organisations that are only partly restored
 
 	stop   context.CancelFunc // ends the goroutine
 	ended  chan struct{}
@@ -91,6 +92,10 @@ func (s *Service) snapshotStores(ctx context.Context, tx *store.Tx, n *snapshot)
 	}
 	if !inTime {
 		return nil, errors.New("the database answered too slowly for a consistent backup; try again")
+	}
+	n.restoring, err = store.Column[string](ctx, tx, records.RestoringOrgs)
+	if err != nil {
+		return nil, err
 	}
 	slices.Sort(orgs)
 	orgs = append(orgs, "")

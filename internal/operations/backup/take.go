@@ -65,7 +65,7 @@ func (s *Service) backUp(ctx context.Context, a iam.Actor, set *settings, t *tar
 	}
 	unchecked = errors.Join(unchecked, s.reportMissing(ctx, t, in, set.Keep, x.Time))
 	// A survey reads every index, and in a place that keeps all backups their number grows without limit.
-	survey = survey || !set.Keep.Forever || len(t.Damaged) > 0
+	survey = survey || !set.Keep.Forever || len(t.Damaged) > 0 || len(x.Incomplete) > 0
 	locked, unpruned := s.prune(ctx, t, in, set.Keep, x.Time, survey)
 	if unpruned != nil {
 		s.remind(ctx, t.Address, pruneFailed)
@@ -97,7 +97,7 @@ func (s *Service) write(ctx context.Context, w *archive.Writer) (err error) {
 		return err
 	}
 	defer n.close()
-	w.Time = n.time
+	w.Time, w.Incomplete = n.time, n.restoring
 	chunks := chunkCaches{}
 	for _, part := range slices.Sorted(maps.Keys(n.state)) {
 		if part == archive.Installation {

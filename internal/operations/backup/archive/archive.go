@@ -75,6 +75,8 @@ type Index struct {
 	Time    time.Time
 	Bytes   int64 // of all records
 	Parts   map[string]Part
+	// Incomplete lists the organisations that were only partly restored on the server when the backup was made.
+	Incomplete []string `json:",omitempty"`
 }
 
 // A Part is the entry for one part in an Index.

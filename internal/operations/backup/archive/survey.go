@@ -15,8 +15,10 @@ type Damage struct {
 	Err    error
 }
 
-// Survey returns the backups that need an object which is missing or known to be damaged, and the expected
-// backups that are gone. It reads the indexes and keys, but only those chunks that are marked as damaged.
+var errIncomplete = errors.New("was only partly restored when the backup was made")
+
+// Survey returns the backups that need an object which is missing or known to be damaged, those with an incomplete organisation,
+// and the expected backups that are gone. It reads the indexes and keys, but only those chunks that are marked as damaged.
 func (a Archive) Survey(ctx context.Context, expected []time.Time) ([]Damage, error) {
 	times, err := a.Times(ctx)
 	if err != nil {
@@ -36,7 +38,7 @@ func (a Archive) Survey(ctx context.Context, expected []time.Time) ([]Damage, er
 	var found []Damage
 	for _, t := range times {
 		err := s.backup(ctx, t)
-		if IsLost(err) {
+		if IsLost(err) || errors.Is(err, errIncomplete) {
 			found = append(found, Damage{t, err})
 		} else if err != nil {
 			return nil, err
@@ -67,6 +69,9 @@ func (s survey) backup(ctx context.Context, t time.Time) error {
 		}
 		if err != nil {
 			return err
+		}
+		if slices.Contains(x.Incomplete, name) {
+			return fmt.Errorf("organisation %s %w", name, errIncomplete)
 		}
 		for _, c := range part.Chunks {
 			err := s.either(path.Join("data", name, c), func(object string) error { return s.chunk(ctx, object) })

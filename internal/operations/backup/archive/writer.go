@@ -42,13 +42,14 @@ type Ring interface {
 // interrupted backup, are not written again.
 type Writer struct {
 	Archive
-	Ring      Ring
-	Recipient string // the operator's public key
-	Time      time.Time
-	Pace      func()   // is called often, and may pause
-	Written   int64    // bytes of new chunks
-	Delegated []string // the streams that an Encrypter may see
-	Copied    []string // the streams that are stored twice
+	Ring       Ring
+	Recipient  string // the operator's public key
+	Time       time.Time
+	Pace       func()   // is called often, and may pause
+	Written    int64    // bytes of new chunks
+	Delegated  []string // the streams that an Encrypter may see
+	Copied     []string // the streams that are stored twice
+	Incomplete []string // as in Index
 
 	index   Index
 	plain   []byte
@@ -296,5 +297,6 @@ func (w *Writer) keyOf(ctx context.Context, part string) (name string, public ag
 // Commit writes the index, and returns it. Only then does the backup exist.
 func (w *Writer) Commit(ctx context.Context) (Index, error) {
 	w.index.Version, w.index.Time = version, w.Time
+	w.index.Incomplete = w.Incomplete
 	return w.index, w.putBoth(ctx, indexName(w.Time), w.index)
 }
