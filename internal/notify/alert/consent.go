@@ -6,12 +6,15 @@ import (
 	"encoding/base32"
 	"encoding/base64"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -115,8 +118,7 @@ func (s *Service) setConsent(ctx context.Context, purpose string, org auth.OrgID
 			return err
 		}
 		for _, other := range all {
-			same := c.Person != "" && other.Person == c.Person || c.Address != "" && strings.EqualFold(other.Address, c.Address)
-			if !same {
+			if !c.sameRecipient(other) {
 				continue
 			}
 			if err := s.storeConsent(ctx, tx, other, Unsubscribed, from); err != nil {
@@ -125,6 +127,55 @@ func (s *Service) setConsent(ctx context.Context, purpose string, org auth.OrgID
 		}
 		return nil
 	})
+}
+
+// sameRecipient reports whether two e-mail contacts reach the same member or the same address.
+func (c *Contact) sameRecipient(other Contact) bool {
+	return c.Person != "" && other.Person == c.Person || c.Address != "" && strings.EqualFold(other.Address, c.Address)
+}
+
+// KeepUnsubscribed changes a backup's copy of an organisation, so that restoring it sends no e-mail to those who have unsubscribed.
+// Only they can decide that, so the operator could not repeat it after the restore. taken is the time of the backup.
+func (s *Service) KeepUnsubscribed(ctx context.Context, backup store.DB, org auth.OrgID, taken time.Time) error {
+	unsubscribed, err := readContacts(ctx, s.DB, org, `consent = $2`, Unsubscribed)
+	if err != nil {
+		return err
+	}
+	contacts, err := readContacts(ctx, backup, org, `format = 'email'`)
+	if err != nil {
+		return err
+	}
+	return backup.Update(ctx, func(tx *store.Tx) error {
+		for _, c := range contacts {
+			var err error
+			switch {
+			case c.Origin == FromSubscription:
+				err = s.dropEndedSubscription(ctx, tx, c, taken)
+			case slices.ContainsFunc(unsubscribed, c.sameRecipient):
+				err = store.Exec(ctx, tx, `UPDATE contact SET consent = $3 WHERE org = $1 AND id = $2`, org, c.ID, Unsubscribed)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// dropEndedSubscription deletes the subscription c from a backup if its member has ended it since. An ended subscription
+// has no row, so the audit log must tell it from one that somebody else has deleted.
+func (s *Service) dropEndedSubscription(ctx context.Context, backup *store.Tx, c Contact, taken time.Time) error {
+	ended, err := store.Read(ctx, s.DB, func(tx *store.Tx) (bool, error) {
+		exists, err := store.Value[bool](ctx, tx, `SELECT EXISTS (SELECT 1 FROM contact WHERE org = $1 AND id = $2)`, c.Org, c.ID)
+		if err != nil || exists {
+			return false, err
+		}
+		return audit.HappenedSince(ctx, tx, c.Org, "alert.choose", c.Person, taken)
+	})
+	if err != nil || !ended {
+		return err
+	}
+	return s.deleteContact(ctx, backup, c.Org, c.ID)
 }
 
 func (s *Service) storeConsent(ctx context.Context, tx *store.Tx, c Contact, consent, from string) error {

@@ -48,6 +48,9 @@ func (r *replacement) run(ctx context.Context) error {
 	if err := partition.CheckImport(ctx, r.Engine, r.org, r.messages); err != nil {
 		return err
 	}
+	if err := r.Alerts.KeepUnsubscribed(ctx, r.state, r.org, r.src.Time); err != nil {
+		return err
+	}
 	replace := r.atOnce
 	if r.closes {
 		replace = r.inBatches
