@@ -82,18 +82,15 @@ func (r *remote) findOrg(ctx context.Context, given string) (string, error) {
 	if given == "" || orgIDForm.MatchString(given) {
 		return given, nil
 	}
+	all, err := r.allOrgs(ctx)
+	if err != nil {
+		return "", err
+	}
 	var ids []string
-	for after, more := "", true; more; more = after != "" {
-		l, err := r.api().ListOrgs(ctx, client.ListOrgsQuery{Limit: 1000, After: after})
-		if err != nil {
-			return "", err
+	for _, o := range all {
+		if strings.EqualFold(o.Name, given) {
+			ids = append(ids, o.ID)
 		}
-		for _, o := range l.Items {
-			if strings.EqualFold(o.Name, given) {
-				ids = append(ids, o.ID)
-			}
-		}
-		after = l.Next
 	}
 	switch len(ids) {
 	case 0:
@@ -102,6 +99,20 @@ func (r *remote) findOrg(ctx context.Context, given string) (string, error) {
 		return ids[0], nil
 	}
 	return "", hint("give its id instead", "several organisations are called %s: %s", safetext.Quote(given), printable(strings.Join(ids, ", ")))
+}
+
+// allOrgs returns every organisation that the caller can see.
+func (r *remote) allOrgs(ctx context.Context) ([]client.Org, error) {
+	var all []client.Org
+	for after, more := "", true; more; more = after != "" {
+		l, err := r.api().ListOrgs(ctx, client.ListOrgsQuery{Limit: 1000, After: after})
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, l.Items...)
+		after = l.Next
+	}
+	return all, nil
 }
 
 // keepDefaultOrg saves the only organisation as the default before a second one is

@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/operations/backup"
 	"github.com/keepmq/keepmq/internal/operations/backup/archive"
 	"github.com/keepmq/keepmq/internal/server/config"
@@ -76,12 +77,18 @@ func restoreCommand(e *env) *cobra.Command {
 
 func (e *env) restoreOrg(ctx context.Context, from *sourceFlags, src *backup.Source, yes bool) (lost []string, err error) {
 	a, err := from.forServer()
-	if err == nil && !yes {
-		question := fmt.Sprintf("Replace organisation %s with its backup of %s? Everything stored since then will be lost.", src.Orgs()[0], day(src.Time))
-		err = e.confirmed(question, "nothing was restored")
-	}
 	if err != nil {
 		return nil, err
+	}
+	org, err := e.orgToReplace(ctx, string(src.Orgs()[0]))
+	if err != nil {
+		return nil, err
+	}
+	if !yes {
+		question := fmt.Sprintf("Replace organisation %s with its backup of %s? Everything stored since then will be lost.", org, day(src.Time))
+		if err := e.confirmed(question, "nothing was restored"); err != nil {
+			return nil, err
+		}
 	}
 	in := client.BackupRestore{From: a, At: src.Time, Keys: src.Keys(), AllowLoss: src.AllowLoss}
 	job, err := e.backupJob(ctx, func(api *client.Client) (client.BackupJob, error) { return api.RestoreOrg(ctx, in) })
@@ -89,6 +96,31 @@ func (e *env) restoreOrg(ctx context.Context, from *sourceFlags, src *backup.Sou
 		lost = strings.Split(job.Lost, "\n")
 	}
 	return lost, err
+}
+
+// orgToReplace returns the present name and the id of the organisation that --org means in the backup.
+// It refuses if --org means another one on the server, because names can change.
+func (e *env) orgToReplace(ctx context.Context, id string) (string, error) {
+	r, err := e.remote()
+	if err != nil {
+		return "", err
+	}
+	all, err := r.allOrgs(ctx)
+	if err != nil {
+		return "", err
+	}
+	label := id
+	for _, o := range all {
+		if o.ID == id {
+			label = safetext.Quote(o.Name) + " (" + id + ")"
+			continue
+		}
+		if e.org != id && (o.ID == e.org || strings.EqualFold(o.Name, e.org)) {
+			return "", hint("give the id of the one to replace",
+				"%s means organisation %s in the backup, but %s on the server", safetext.Quote(e.org), id, o.ID)
+		}
+	}
+	return label, nil
 }
 
 func (e *env) restoreFolder(ctx context.Context, src *backup.Source, data, file string) error {
@@ -124,7 +156,11 @@ func (e *env) restoreAnonymously(ctx context.Context, src *backup.Source, data s
 }
 
 func (e *env) restored(src *backup.Source, lost []string, data, file string) error {
-	fmt.Fprintf(e.out, "Restored the backup of %s.\nWhat you revoked or removed after that time is back: revoke it again.\n", day(src.Time))
+	into := ""
+	if data == "" {
+		into = " into organisation " + string(src.Orgs()[0])
+	}
+	fmt.Fprintf(e.out, "Restored the backup of %s%s.\nWhat you revoked or removed after that time is back: revoke it again.\n", day(src.Time), into)
 	if data != "" && src.Rows("artifact") > 0 {
 		fmt.Fprintln(e.out, "If an artifact root was made or renewed after that time, its devices refuse updates until you run: keepmq artifact root renew")
 	}
