@@ -677,7 +677,7 @@ func (c *Client) DeleteOfflineQueues(ctx context.Context, org string, in Offline
 	return out, err
 }
 
-// DeleteOrg: delete an organisation and shred its data.
+// DeleteOrg: delete an organisation and shred its data, also in every backup.
 func (c *Client) DeleteOrg(ctx context.Context, org string) error {
 	return c.Do(ctx, "DELETE", "/orgs/"+url.PathEscape(org), nil, nil)
 }

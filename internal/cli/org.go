@@ -100,9 +100,12 @@ func orgList(e *env) *cobra.Command {
 
 func orgDelete(e *env) *cobra.Command {
 	c := newCommand("delete ORG", "Delete an organisation and shred everything it has", args(1, 1))
+	c.Long = "Delete an organisation and shred everything it has, also in every backup. No restore can bring it back.\n" +
+		"To take an organisation back to an earlier state, do not delete it; run keepmq restore --org."
 	yes := yesFlag(c)
 	return e.withNamedOrg(c, func(ctx context.Context, r *remote, _ []string) error {
-		if err := e.sure(*yes, "organisation "+r.org+" with its devices, keys and messages"); err != nil {
+		what := "organisation " + r.org + " with its devices, keys and messages, also in every backup, so that no restore can bring it back"
+		if err := e.sure(*yes, what); err != nil {
 			return err
 		}
 		if err := r.api().DeleteOrg(ctx, r.org); err != nil {

@@ -16,7 +16,7 @@ func (s *server) orgRoutes(r router) {
 	create(r, "/orgs", "create-org", "Create an organisation", s.createOrg)
 	single(r, "/orgs/{org}", "get-org", "Show an organisation", s.getOrg)
 	update(r, "/orgs/{org}", "update-org", "Rename, disable or enable an organisation, or change its settings", s.updateOrg)
-	remove(r, "/orgs/{org}", "delete-org", "Delete an organisation and shred its data", s.deleteOrg)
+	remove(r, "/orgs/{org}", "delete-org", "Delete an organisation and shred its data, also in every backup", s.deleteOrg)
 	get(r, "/orgs/{org}/partitions", "get-partitions", "Show an organisation's partitions, their load, and the pause of a change", s.getPartitions)
 	end(r, "/orgs/{org}/restart", "restart-org", "Make every client of an organisation reconnect", s.restartOrg(false))
 	end(r, "/orgs/{org}/reset", "reset-org", "Delete an organisation's sessions and retained messages, and disconnect its clients", s.restartOrg(true))
