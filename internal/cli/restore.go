@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os/signal"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -205,6 +207,8 @@ func backupDrill(e *env) *cobra.Command {
 		if err := from.parse(); err != nil {
 			return err
 		}
+		ctx, stop := untilHangUp(ctx)
+		defer stop()
 		r, status, err := e.backups(ctx)
 		places := status.Places
 		if from.address != "" {
@@ -226,6 +230,14 @@ func backupDrill(e *env) *cobra.Command {
 		}
 		return err
 	})
+}
+
+// untilHangUp returns a context that ends when the terminal closes, so that a command can clean up. It respects nohup.
+func untilHangUp(ctx context.Context) (context.Context, context.CancelFunc) {
+	if signal.Ignored(syscall.SIGHUP) {
+		return context.WithCancel(ctx)
+	}
+	return signal.NotifyContext(ctx, syscall.SIGHUP)
 }
 
 // drill tests one place, and reports the result to r unless r is nil.
