@@ -11,7 +11,7 @@ import (
 
 // files returns the files of the data folder, with the master key unprotected: a backup is already encrypted, and must remain usable
 // without the key service. The key is read after the snapshot was taken, and generations are only ever added to it, so it opens all rows.
-func (s *Service) files() archive.Records {
+func (s *Service) files(leftOut func(path string)) archive.Records {
 	return func(add func(key, value []byte) error) error {
 		master, err := s.Ring.Master().Export()
 		if err != nil {
@@ -21,7 +21,7 @@ func (s *Service) files() archive.Records {
 		if err := add([]byte(keyring.MasterName), master); err != nil {
 			return err
 		}
-		return readFiles(s.Dir, append([]string{keyring.MasterName + "*"}, s.Skip...))(add)
+		return readFiles(s.Dir, append([]string{keyring.MasterName + "*"}, s.Skip...), leftOut)(add)
 	}
 }
 

@@ -45,6 +45,9 @@ func (p Place) Warnings() []string {
 	if p.OnDataDisk {
 		all = append(all, "This place is on the disk of the data folder, so its backups are lost with that disk. Add a place elsewhere.")
 	}
+	if p.LeftOut != "" {
+		all = append(all, "The last backup left out these links, which lead to no file: "+p.LeftOut)
+	}
 	if p.PruneError != "" {
 		all = append(all, pruneFailed.Summary+" "+p.PruneError)
 	}

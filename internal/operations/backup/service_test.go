@@ -231,3 +231,24 @@ func TestBackupsRefuseStrangers(t *testing.T) {
 		}
 	}
 }
+
+// https://github.com/control-center/serviced/pull/2605
+func TestLinksThatLeadToNoFileAreLeftOutAndNamed(t *testing.T) {
+	in := newInstallation(t)
+	dangling, folder := filepath.Join(in.Dir, "dangling"), filepath.Join(in.Dir, "folder")
+	require.OK(t, os.Symlink(filepath.Join(t.TempDir(), "missing"), dangling))
+	require.OK(t, os.Symlink(t.TempDir(), folder))
+	warnings := func() string {
+		in.backUp()
+		status, err := in.Status(t.Context(), in.admin)
+		require.OK(t, err)
+		return strings.Join(status.Places[0].Warnings(), " ")
+	}
+	if got := warnings(); !strings.Contains(got, dangling+", "+folder) {
+		t.Errorf("the warnings are %q", got)
+	}
+	require.OK(t, errors.Join(os.Remove(dangling), os.Remove(folder)))
+	if got := warnings(); strings.Contains(got, "links") {
+		t.Errorf("without the links, the warnings are %q", got)
+	}
+}

@@ -42,6 +42,7 @@ type Place struct {
 	Verified   time.Time   // when the last check of everything in the place ended
 	PruneError string      // why the last backup could not delete old ones
 	Locked     int         // objects that the last backup would have deleted but for Object Lock
+	LeftOut    string      // the links in the data folder that the last backup did not follow
 
 	OnDataDisk bool `json:"-"` // only Status sets it
 }

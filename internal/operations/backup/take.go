@@ -51,7 +51,8 @@ func (s *Service) backUp(ctx context.Context, a iam.Actor, set *settings, t *tar
 	w := &archive.Writer{Archive: in, Ring: s.Ring, Recipient: set.Recipient, Pace: pacer(),
 		Delegated: []string{streamMessages, streamHistory, streamArtifacts},                        // their content is already sealed
 		Copied:    []string{streamState, streamFiles, streamMessagesOutline, streamHistoryOutline}} // the others are of no use without them
-	if err := s.write(ctx, w); err != nil {
+	var links []string
+	if err := s.write(ctx, w, func(path string) { links = append(links, path) }); err != nil {
 		return err
 	}
 	if token, err := s.owner(ctx, in, false); err != nil {
@@ -79,13 +80,15 @@ func (s *Service) backUp(ctx context.Context, a iam.Actor, set *settings, t *tar
 	err = s.note(ctx, a, t.Address, "backup.create", map[string]any{"time": x.Time, "bytes": x.Bytes}, func(t *target) {
 		t.setBackups(times)
 		t.Bytes, t.Written = x.Bytes, w.Written
+		t.LeftOut = some(links, ", ")
 		t.Locked, t.PruneError = locked, text(unpruned)
 	})
 	return errors.Join(err, errs.While("the backup is complete, but old ones cannot be deleted", unpruned),
 		errs.While("the backup is complete, but old ones cannot be checked", unchecked))
 }
 
-func (s *Service) write(ctx context.Context, w *archive.Writer) (err error) {
+// write writes all parts of a backup. It calls leftOut as readFiles does.
+func (s *Service) write(ctx context.Context, w *archive.Writer, leftOut func(path string)) (err error) {
 	if s.schema == nil {
 		if s.schema, err = s.readSchema(ctx); err != nil {
 			return err
@@ -111,17 +114,17 @@ func (s *Service) write(ctx context.Context, w *archive.Writer) (err error) {
 	if err := n.wait(); err != nil {
 		return err
 	}
-	return s.writeInstallation(ctx, w, n)
+	return s.writeInstallation(ctx, w, n, s.files(leftOut))
 }
 
 // writeInstallation writes the last part, which has the digests of the others.
-func (s *Service) writeInstallation(ctx context.Context, w *archive.Writer, n *snapshot) error {
+func (s *Service) writeInstallation(ctx context.Context, w *archive.Writer, n *snapshot, files archive.Records) error {
 	a := n.about[archive.Installation]
 	a.Digests = w.Digests()
 	if p := s.Ring.Master().Protection(); p.Kind != keyring.File {
 		a.Protection = p.String()
 	}
-	streams := map[string]archive.Records{streamState: n.rows(archive.Installation), streamFiles: s.files()}
+	streams := map[string]archive.Records{streamState: n.rows(archive.Installation), streamFiles: files}
 	return w.WritePart(ctx, archive.Installation, a, streams)
 }
 
