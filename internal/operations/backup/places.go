@@ -98,7 +98,7 @@ func (s *Service) add(ctx context.Context, a iam.Actor, to place.Access, takeOve
 		return errors.Join(err, s.revokeHostKeys(ctx, a, to))
 	}
 	defer p.Close()
-	if _, err := s.owner(ctx, archive.Archive{Place: p}, takeOver); err != nil {
+	if err := s.checkUnique(ctx, to.Address, archive.Archive{Place: p}, takeOver); err != nil {
 		return errs.While(to.Address, err)
 	}
 	return s.change(ctx, func(tx *store.Tx, set *settings) error {
@@ -113,6 +113,33 @@ func (s *Service) add(ctx context.Context, a iam.Actor, to place.Access, takeOve
 		}
 		return a.Record(ctx, tx, "", "backup.place", to.Address, nil)
 	})
+}
+
+// checkUnique refuses another server's place, and a second address for a place of this server. A copied or moved
+// place shows the same token as the original, so it claims the original and looks whether the token changes here too.
+func (s *Service) checkUnique(ctx context.Context, address string, in archive.Archive, takeOver bool) error {
+	before, err := s.owner(ctx, in, takeOver)
+	if err != nil || before == "" {
+		return err
+	}
+	set, err := s.settings(ctx)
+	if err != nil {
+		return err
+	}
+	for _, t := range set.Targets {
+		if t.Address == address || !slices.Contains(t.Tokens, before) {
+			continue
+		}
+		_ = s.enter(ctx, t, false, func(archive.Archive) error { return nil }) // a place that has moved cannot be claimed
+		after, err := s.owner(ctx, in, takeOver)
+		if err != nil {
+			return err
+		}
+		if after != before {
+			return fmt.Errorf("this is the place %s under another name; use that one, or drop it first with keepmq backup forget", t.Address)
+		}
+	}
+	return nil
 }
 
 // revokeHostKeys makes a known place refuse the host keys that the given Access revokes, even if that Access

@@ -252,3 +252,19 @@ func TestLinksThatLeadToNoFileAreLeftOutAndNamed(t *testing.T) {
 		t.Errorf("without the links, the warnings are %q", got)
 	}
 }
+
+func TestOnePlaceIsNotAddedUnderTwoNames(t *testing.T) {
+	in := newInstallation(t)
+	in.backUp()
+	link := place.Access{Address: filepath.Join(t.TempDir(), "link")}
+	require.OK(t, os.Symlink(in.place.Address, link.Address))
+	for _, takeOver := range []bool{false, true} {
+		expectError(t, in.finish(in.Create(t.Context(), in.admin, &link, takeOver)), "this is the place "+in.place.Address)
+	}
+	require.OK(t, in.finish(in.Create(t.Context(), in.admin, nil, false)))
+
+	copied := place.Access{Address: t.TempDir()}
+	require.OK(t, os.CopyFS(copied.Address, os.DirFS(in.place.Address)))
+	require.OK(t, in.finish(in.Create(t.Context(), in.admin, &copied, true)))
+	require.OK(t, in.finish(in.Create(t.Context(), in.admin, nil, false)))
+}
