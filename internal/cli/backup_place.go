@@ -10,6 +10,7 @@ import (
 	"os/user"
 	"path"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"time"
@@ -131,9 +132,20 @@ func (s *sourceFlags) parse() error {
 		return hint(advice, "%s is not an age private key", s.identity)
 	}
 	if s.at != "" {
-		s.time, err = parseTime(s.at, time.Now())
+		s.time, err = parseBackupTime(s.at, time.Now())
 	}
 	return err
+}
+
+var inMinutes = regexp.MustCompile(`[ T]\d+:\d\d$`)
+
+// parseBackupTime reads --at. A time in minutes includes its whole minute, because that is how the time of a backup is printed.
+func parseBackupTime(text string, now time.Time) (time.Time, error) {
+	t, err := parseTime(text, now)
+	if err != nil || !inMinutes.MatchString(text) {
+		return t, err
+	}
+	return t.Add(time.Minute - time.Nanosecond), nil
 }
 
 // readBackup unlocks the chosen backup, and passes it to use. It marks the damaged chunks
