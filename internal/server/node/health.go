@@ -78,6 +78,7 @@ func (c *controlHealth) openReporter(monitor *selfcheck.Monitor, s *services.Set
 	c.reporter = selfcheck.NewReporter(selfcheck.ReporterConfig{
 		Monitor: monitor, Alerts: s.Alerts, Log: log, Processes: c.processes,
 		Progress: func() map[auth.OrgID]selfcheck.Progress { return progressOf(s) },
+		Deleted:  s.Registry.Orgs.Deleted,
 	})
 }
 

@@ -49,6 +49,8 @@ type ReporterConfig struct {
 	Processes func() []Process
 	// Progress returns the progress of each organisation whose events are recorded. It also polls idle ones, so that they advance by the next call.
 	Progress func() map[auth.OrgID]Progress
+	// Deleted reports whether an organisation has been deleted. Progress may list it until its workers have noticed that.
+	Deleted func(context.Context, auth.OrgID) (bool, error)
 }
 
 // A Reporter reports the installation's trouble to the administrators, and its consequences to each organisation.
@@ -107,7 +109,7 @@ func (r *Reporter) Run(ctx context.Context) {
 	var sampling sync.WaitGroup
 	defer r.cfg.Monitor.Remove(PartEvents)
 	defer sampling.Wait()
-	sampling.Go(func() { background.Every(ctx, progressEvery, r.sampleProgress) })
+	sampling.Go(func() { background.Every(ctx, progressEvery, func() { r.sampleProgress(ctx) }) })
 	alerts := r.cfg.Alerts.NewTroubleSync()
 	update := func(ctx context.Context) error { return alerts.Update(ctx, append(r.current(), r.takePast()...)) }
 	background.Run(ctx, r.cfg.Log, background.Job{
@@ -118,8 +120,10 @@ func (r *Reporter) Run(ctx context.Context) {
 // PartEvents is the part that counts as failed while the events of any organisation are not being recorded or evaluated.
 const PartEvents = "recording and alarms"
 
-func (r *Reporter) sampleProgress() {
+func (r *Reporter) sampleProgress(ctx context.Context) {
 	all := r.cfg.Progress()
+	ctx, cancel := context.WithTimeout(ctx, progressEvery/2) // the database may be the cause of a stall
+	defer cancel()
 	if r.lastSamples == nil {
 		r.noteOutage(all)
 	}
@@ -134,6 +138,9 @@ func (r *Reporter) sampleProgress() {
 		}
 		lastSamples[org] = l
 		if l.unchanged < stalledAfter {
+			continue
+		}
+		if deleted, err := r.cfg.Deleted(ctx, org); err == nil && deleted {
 			continue
 		}
 		stalled = append(stalled, string(org))

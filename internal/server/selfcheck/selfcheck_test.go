@@ -274,24 +274,44 @@ func TestOnlyStalledOrganisationsAreTold(t *testing.T) {
 				behind := time.Now().Add(-time.Hour) // a backlog that is being worked off
 				return map[auth.OrgID]Progress{"stuck0": {stuck, true}, "norule": {stuck, false}, "behind": {behind, true}}
 			},
+			Deleted: func(ctx context.Context, _ auth.OrgID) (bool, error) { // the database hangs
+				<-ctx.Done()
+				return false, ctx.Err()
+			},
 		})
 		for range stalledAfter + 1 {
 			if !r.Healthy() {
 				t.Error("it is unhealthy too soon")
 			}
 			time.Sleep(progressEvery)
-			r.sampleProgress()
+			r.sampleProgress(t.Context())
 		}
 		told := len(r.Concerning("stuck0")) == 1 && r.Concerning("norule") == nil && r.Concerning("behind") == nil
 		if !told || r.Healthy() || m.Ready() != nil {
 			t.Errorf("the alerts are %+v; the server must be unhealthy, and yet ready for the others", r.current())
 		}
 		stuck = time.Now()
-		r.sampleProgress()
+		r.sampleProgress(t.Context())
 		if left := r.current(); len(left) > 0 {
 			t.Errorf("after progress, the alerts are %+v", left)
 		}
 	})
+}
+
+func TestDeletedOrganisationIsNoStall(t *testing.T) {
+	m := newMonitor()
+	r := NewReporter(ReporterConfig{
+		Monitor:   m,
+		Processes: func() []Process { return []Process{{Trouble: m.Trouble()}} },
+		Progress:  func() map[auth.OrgID]Progress { return map[auth.OrgID]Progress{"gone00": {time.Unix(1e9, 0), true}} },
+		Deleted:   func(context.Context, auth.OrgID) (bool, error) { return true, nil },
+	})
+	for range stalledAfter + 1 {
+		r.sampleProgress(t.Context())
+	}
+	if !r.Healthy() || r.Concerning("gone00") != nil {
+		t.Errorf("the alerts are %+v", r.current())
+	}
 }
 
 func TestFailureThatCannotBeWrittenIsRemembered(t *testing.T) {
