@@ -62,6 +62,42 @@ func (r *Service) Pseudonym(ctx context.Context, actor string) string {
 // Managed returns the person with an id or e-mail address, if the actor may export their data and delete their account. The actor
 // must be that person, an administrator, or somebody who may remove the person from the only organisation that they have belonged to.
 func (r *Service) Managed(ctx context.Context, a iam.Actor, who string) (records.Person, error) {
+	p, err := r.findManaged(ctx, a, who)
+	if err == nil || errs.CodeOf(err) != errs.NotFound || !strings.Contains(who, "@") {
+		return p, err
+	}
+	ids, failed := r.managedClaimants(ctx, a, strings.TrimSpace(who))
+	if failed != nil {
+		return p, failed
+	}
+	if len(ids) == 0 {
+		return p, err
+	}
+	// Anybody can claim an address, so the caller must choose.
+	return p, errs.E(errs.NotFound, "these accounts have the address %q, but have not confirmed it: %s; check whose they are, and give an id instead",
+		who, strings.Join(ids, ", "))
+}
+
+// managedClaimants returns the ids of the actor's managed accounts that have no address, but were invited at email or have yet to confirm it.
+func (r *Service) managedClaimants(ctx context.Context, a iam.Actor, email string) ([]string, error) {
+	const q = `SELECT id FROM person WHERE email = '' AND (pending_hash = $1 OR id IN (SELECT person FROM member WHERE invited_hash = $2))
+		ORDER BY id LIMIT 100`
+	all := store.ForAll(ctx)
+	ids, err := store.Read(all, r.core, func(tx *store.Tx) ([]string, error) {
+		return store.Column[string](all, tx, q, pendingHash(tx, email), records.InvitedHash(tx, email))
+	})
+	if err != nil {
+		return nil, fmt.Errorf("look for unconfirmed addresses: %w", err)
+	}
+	unmanaged := func(id string) bool {
+		_, err := r.findManaged(ctx, a, id)
+		return err != nil
+	}
+	return slices.DeleteFunc(ids, unmanaged), nil
+}
+
+// findManaged is Managed without the advice about unconfirmed addresses.
+func (r *Service) findManaged(ctx context.Context, a iam.Actor, who string) (records.Person, error) {
 	if !a.Self() {
 		return records.Person{}, errs.E(errs.Denied, "only a person may export or delete an account; sign in with keepmq login")
 	}

@@ -162,3 +162,18 @@ func TestNewerInvitationReplacesOlder(t *testing.T) {
 		}
 	}
 }
+
+// https://github.com/newtheatre/stage-door/issues/137
+func TestErasureNamesAccountsWithUnconfirmedAddress(t *testing.T) {
+	t.Parallel()
+	f, ctx := newFirm(t), t.Context()
+	withMail(t, f.World)
+	_, dora, err := f.enter(f.invite(f.Admin, people.Invitation{Org: f.org, Email: "dora@example.com"}))
+	require.OK(t, err)
+	wantRefusal(t, iamtest.Second(f.People.Managed(ctx, f.mia, "Dora@example.com")), dora.Principal.ID)
+
+	// Another organisation's member stays unknown.
+	_, _, err = f.enter(f.invite(f.Admin, people.Invitation{Org: f.NewOrg(t, records.ProfilePlain), Email: "zed@example.com"}))
+	require.OK(t, err)
+	wantRefusal(t, iamtest.Second(f.People.Managed(ctx, f.mia, "zed@example.com")), `person "zed@example.com" not found`)
+}
