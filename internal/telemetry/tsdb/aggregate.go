@@ -157,9 +157,15 @@ func (a *aggregation) group(buckets []bucket, t tier, points []Point) []bucket {
 	if a.cal.Step >= t.span() || a.cal.Latest {
 		middle = t.span() / 2 // an aggregate belongs to the period that has most of it
 	}
+	// The steps of PromQL start a millisecond after the minute, and so divide an aggregate whose only reading is on
+	// the minute. A period that has all of an aggregate's readings must get it. Other grids date it at its start.
+	dividesMinutes := !a.cal.Latest && a.cal.Origin%minute != 0
 	for i := range points {
 		p := points[i]
 		p.Time += middle
+		if dividesMinutes && p.isTraced() {
+			p.Time = min(max(p.Time, p.Trace.FirstAt), p.Trace.LastAt)
+		}
 		if !a.cal.Traced {
 			p.Trace = nil
 		}

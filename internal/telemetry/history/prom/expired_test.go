@@ -275,3 +275,27 @@ func TestResetsReachAnotherProcess(t *testing.T) {
 		t.Errorf("an estimate has the warnings %q", warnings)
 	}
 }
+
+// Imports and meters stamp their readings on the border of a step, which belongs to the step that ends there.
+func TestReadingOnABorderStaysInItsStep(t *testing.T) {
+	random := rand.New(rand.NewPCG(4, 14))
+	var readings []tsdb.Reading
+	want := map[string]float64{}
+	for device := range 20 {
+		for d := 1; d <= 5; d++ {
+			v := float64(random.IntN(1000))
+			at := d*day + random.IntN(2)*random.IntN(24)*hour
+			readings = append(readings, after(device, "rain", at, v))
+			want[fmt.Sprintf("hall%d-%d at %d", device%10, device, (at+day-1)/day*day)] += v
+		}
+	}
+	f := start(t)
+	org := f.org(readings...)
+	for _, stored := range resolutions {
+		f.expire(org, stored.keep)
+		got, _ := samplesOf(t, f.ask(org, fromMidnight("sum_over_time(rain[1d])", day, 6)))
+		if d := difference(got, want); d != "" {
+			t.Errorf("stored by %d s: %s", stored.seconds, d)
+		}
+	}
+}
