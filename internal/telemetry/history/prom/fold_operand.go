@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -73,7 +74,7 @@ func (o *operand) scan(ctx context.Context, sc scope, m metric) error {
 	}
 	out := sampler{sampling: how, warn: s.warn, room: 2 * r.Limit}
 	var sampled []tsdb.Point
-	err := sc.fleet.Scan(ctx, r, func(name tsdb.Name, points []tsdb.Point) error {
+	addPoints := func(name tsdb.Name, points []tsdb.Point) error {
 		out.floats = out.floats[:0]
 		sampled = how.samples(sampled, points)
 		for i := range sampled {
@@ -89,9 +90,31 @@ func (o *operand) scan(ctx context.Context, sc scope, m metric) error {
 			}
 		}
 		return o.add(ctx, s.appendSource(set, name.Source), out.floats)
+	}
+	var divided []tsdb.Name // by the filter; they are read once the scan has ended
+	err := sc.fleet.Scan(ctx, r, func(name tsdb.Name, points []tsdb.Point) error {
+		if how.filter == nil || !slices.ContainsFunc(points, how.filter.divides) {
+			return addPoints(name, points)
+		}
+		divided = append(divided, tsdb.Name{Source: strings.Clone(name.Source), Channel: m.channel})
+		return s.charge(wordBytes + len(name.Source))
 	})
 	if err != nil {
 		return err
+	}
+	for _, name := range divided {
+		c, _ := sc.fleet.Channel(name) // the fleet has named it
+		points, err := s.read(ctx, c, r.From, r.To, r.Grid)
+		if err != nil {
+			return err
+		}
+		points, err = s.applyFilter(ctx, how, c, points)
+		if err != nil {
+			return err
+		}
+		if err := addPoints(name, points); err != nil {
+			return err
+		}
 	}
 	return ctx.Err() // Wants may have left out series
 }

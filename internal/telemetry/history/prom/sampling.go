@@ -20,6 +20,7 @@ const lookback = 5 * time.Minute
 type sampling struct {
 	method method
 	value  func(tsdb.Point) float64
+	filter filter // of perWindow, if the window is the step; nil: all readings count
 	times  times
 	window int64 // of perWindow, or else of the selector's function
 	period int64 // of the label step; 0: the selector has none
@@ -156,8 +157,11 @@ func (s *sampling) forSteps(parents []parser.Node) {
 		s.method, s.window = latest, lookback.Milliseconds()
 	default: // looking back would miss readings
 		s.method, s.window = perWindow, step
-		aggregate := extremeFor(parents)
-		s.value, s.averaged = aggregates[aggregate], aggregate == "avg"
+		aggregate, filter := aggregateFor(parents)
+		s.value, s.averaged, s.filter = aggregates[aggregate], aggregate == "avg", filter
+		if s.averaged && filter != nil {
+			s.value = boundedMean
+		}
 	}
 }
 

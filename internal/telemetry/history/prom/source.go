@@ -94,6 +94,10 @@ func (s *source) load(ctx context.Context, from, to int64, matchers []*labels.Ma
 		if err != nil {
 			return nil, err
 		}
+		points, err = s.applyFilter(ctx, how, c.Channel, points)
+		if err != nil {
+			return nil, err
+		}
 		floats, err := s.sample(how, how.samples(nil, points))
 		if err != nil {
 			return nil, err
