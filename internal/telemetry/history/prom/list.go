@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
 // list answers the endpoints series, labels and label/NAME/values.
@@ -23,6 +25,7 @@ func (a *API) list(ctx context.Context, s *source, req request, out *encoder) er
 	}
 	label = model.UnescapeName(label, model.ValueEncodingEscaping)
 	limit, _ := strconv.Atoi(req.form.Get("limit")) // anything else means no limit
+	s.listed = listedPeriodOf(req.form)
 
 	var text textCost
 	for _, selector := range req.form["match[]"] {
@@ -50,6 +53,73 @@ func (a *API) list(ctx context.Context, s *source, req request, out *encoder) er
 		}
 	}
 	list(out, words.trim(), func(word string) { out.json(word) })
+	return nil
+}
+
+// A listedPeriod limits a list to the series that have readings in [from, to).
+type listedPeriod struct {
+	from, to int64
+	lookups  int // how many more series may be read to find that out
+}
+
+// maxLookups bounds the work of a list. Further series whose latest reading does not settle the question are listed.
+const maxLookups = 2000
+
+// listedPeriodOf reads start and end, and returns nil if there is neither. Clients write "no bound" as years that parseTime refuses.
+func listedPeriodOf(form url.Values) *listedPeriod {
+	const never = 200e12 // milliseconds, in the year 8307
+	p := listedPeriod{to: never, lookups: maxLookups}
+	if start, err := parseTime(form.Get("start")); err == nil && form.Get("start") != "" {
+		p.from = max(start.Add(-lookback).UnixMilli(), 0)
+	}
+	if end, err := parseTime(form.Get("end")); err == nil && form.Get("end") != "" {
+		p.to = min(end.UnixMilli()+1, never)
+	}
+	if p.from == 0 && p.to == never {
+		return nil
+	}
+	return &p
+}
+
+// each calls fn with the fleet's channels of one name that are wanted and have readings in the period.
+func (p *listedPeriod) each(ctx context.Context, fleet history.Fleet, channel string, wanted func(history.Channel) bool, fn func(history.Channel) error) error {
+	if p.from >= p.to {
+		return nil
+	}
+	var unsure []history.Channel // their latest reading is after the period, or has expired
+	err := fleet.Latest(ctx, channel, func(some []tsdb.Latest) error {
+		for i := range some {
+			c, _ := fleet.Channel(some[i].Name) // the fleet has named it
+			last := some[i].Last
+			hasLast := last != tsdb.Point{}
+			if hasLast && last.Time < p.from || !wanted(c) {
+				continue
+			}
+			if (!hasLast || last.Time >= p.to) && len(unsure) < p.lookups {
+				c.Source = strings.Clone(c.Source) // or it would hold on to its page
+				unsure = append(unsure, c)
+			} else if err := fn(c); err != nil {
+				return err
+			}
+		}
+		return ctx.Err()
+	})
+	if err != nil {
+		return err
+	}
+	for _, c := range unsure {
+		p.lookups--
+		whole, err := c.Aggregate(ctx, p.from, p.to, tsdb.Grid{Step: p.to - p.from, Origin: p.from})
+		if err != nil {
+			return err
+		}
+		if len(whole) == 0 {
+			continue
+		}
+		if err := fn(c); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

@@ -135,13 +135,20 @@ func (s *source) nameFor(ctx context.Context, sel selector, channel string) (str
 // eachSeries calls fn with the matching channels of one metric, and their labels. fn must not keep those.
 func (s *source) eachSeries(ctx context.Context, sc scope, m metric, fn func(history.Channel, []labels.Label) error) error {
 	var set []labels.Label
-	return sc.fleet.EachNamed(ctx, m.channel, func(c history.Channel) error {
+	matches := func(c history.Channel) bool {
 		set = s.appendSource(m.appendLabels(set[:0]), c.Source)
-		if !sc.ofSource.match(set) {
+		return sc.ofSource.match(set)
+	}
+	visit := func(c history.Channel) error {
+		if !matches(c) {
 			return ctx.Err()
 		}
 		return fn(c, set)
-	})
+	}
+	if s.listed != nil {
+		return s.listed.each(ctx, sc.fleet, m.channel, matches, visit)
+	}
+	return sc.fleet.EachNamed(ctx, m.channel, visit)
 }
 
 // errEnough ends a walk early.

@@ -230,3 +230,28 @@ func FuzzPromQL(f *testing.F) {
 		}
 	})
 }
+
+// Replaced devices stayed in a picker for ever: https://github.com/grafana/grafana/issues/13347
+func TestListsKeepToTheirPeriod(t *testing.T) {
+	f := start(t)
+	org := f.org(reading(1, "old", 20*day, 1), reading(2, "c", 2*hour, 1), reading(3, "c", 20*day, 1), reading(3, "c", 0, 1))
+	f.expire(org, resolutions[1].keep)
+	ago := func(seconds int) []string { return []string{fmt.Sprint(now - seconds)} }
+	for _, c := range []struct {
+		path string
+		form url.Values
+		want string
+	}{
+		{"label/device/values", nil, `["hall1-1","hall2-2","hall3-3"]`},
+		{"label/device/values", url.Values{"start": ago(hour), "end": ago(0)}, `["hall3-3"]`},
+		{"label/device/values", url.Values{"start": ago(day), "end": ago(hour)}, `["hall2-2"]`},
+		{"label/device/values", url.Values{"end": ago(10 * day)}, `["hall1-1","hall3-3"]`},
+		{"label/__name__/values", url.Values{"start": ago(day)}, `["c"]`},
+		{"labels", url.Values{"end": ago(30 * day)}, `[]`},
+		{"series", url.Values{"match[]": {"old"}, "start": ago(day)}, `[]`},
+	} {
+		if got := f.get(org, c.path, c.form); !strings.Contains(got, `"data":`+c.want) {
+			t.Errorf("%s %v: %s, want %s", c.path, c.form, got, c.want)
+		}
+	}
+}

@@ -20,8 +20,9 @@ import (
 type source struct {
 	reader *history.Reader
 	budget budget
-	plan   *plan  // nil if the request only lists channels
-	stop   func() // stops the engine
+	plan   *plan         // nil if the request only lists channels
+	listed *listedPeriod // nil unless it lists those of a period
+	stop   func()        // stops the engine
 
 	fleet  *history.Fleet                      // all within reach, once it is needed
 	taken  map[string]bool                     // its metric names, likewise
