@@ -24,14 +24,18 @@ const (
 
 // checkCapacity stops an import before it stores anything if a device is unknown, or if a device or the organisation
 // would exceed its limit on channels. It returns the information that the device types declare about the channels.
-func checkCapacity(ctx context.Context, r *remote, all map[string][]string) (stated []readingfile.Statement, _ error) {
+func checkCapacity(ctx context.Context, r *remote, file *readingfile.File) (stated []readingfile.Statement, _ error) {
 	const remedy = "nothing was imported; remove channels from the file, or make room with keepmq history delete"
 	var total int64
 	added := map[string]int64{} // by the device's full name
-	for plan := range importPlans(all) {
+	for plan := range importPlans(file.Channels()) {
 		preview, err := r.api().PreviewImport(ctx, r.org, plan)
 		if hasStatus(err, http.StatusNotFound) && strings.HasPrefix(err.Error(), "device ") {
-			return nil, hint("nothing was imported; create the device, or name another with --rename OLD=NEW or --device", "%w", err)
+			advice := "nothing was imported; create the device, or name another with --rename OLD=NEW"
+			if !file.NamesDevices() {
+				advice += " or --device"
+			}
+			return nil, hint(advice, "%w", err)
 		}
 		if err != nil {
 			return nil, err

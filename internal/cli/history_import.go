@@ -93,7 +93,7 @@ func (e *env) importFile(ctx context.Context, name string, x importFlags) error 
 	if err != nil {
 		return err
 	}
-	stated, err := checkCapacity(ctx, r, file.Channels())
+	stated, err := checkCapacity(ctx, r, file)
 	if err != nil {
 		return err
 	}

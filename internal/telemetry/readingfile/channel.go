@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/csvcell"
+	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
@@ -152,6 +153,29 @@ func (f *File) checkRenames() error {
 	for _, old := range slices.Sorted(maps.Keys(f.options.Rename)) {
 		if !f.renamed[old] {
 			return mistake("--rename: the file has no device, column or channel %s; --dry-run lists its channels", quote(old))
+		}
+	}
+	return nil
+}
+
+// NamesDevices reports whether every row names its device in a column that Options.Device does not replace.
+func (f *File) NamesDevices() bool {
+	return !slices.ContainsFunc(f.streams, func(s *stream) bool { return s.device == "" && len(s.columns) > 0 })
+}
+
+// checkDevice refuses a device that applies to no row, if the readings would go to another one.
+func (f *File) checkDevice() error {
+	wanted := f.options.Device
+	if wanted == "" || !f.NamesDevices() {
+		return nil
+	}
+	for _, s := range f.streams {
+		named := csvcell.Unescape(s.device)
+		device := cmp.Or(f.options.Rename[named], named)
+		isSame := device == wanted || strings.HasSuffix(device, ":"+wanted) || strings.HasSuffix(wanted, ":"+device) // ID or TYPE:ID
+		if len(s.columns) > 0 && !isSame {
+			return mistake("--device: every row names its own device, such as %s; to store its readings as those of %s, give --rename %s instead",
+				quote(named), quote(wanted), safetext.ShellWords(named+"="+wanted))
 		}
 	}
 	return nil

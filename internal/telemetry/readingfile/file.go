@@ -177,6 +177,9 @@ func Check(file *io.SectionReader, o Options, progress func(float64) error) (*Fi
 	if err := f.checkRenames(); err != nil {
 		return nil, err
 	}
+	if err := f.checkDevice(); err != nil {
+		return nil, err
+	}
 	if err := f.checkKinds(); err != nil {
 		return nil, err
 	}
