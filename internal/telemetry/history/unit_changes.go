@@ -99,20 +99,49 @@ func (c Channel) WarnOfEarlierUnit(ctx context.Context, from time.Time) error {
 	return err
 }
 
-// WarnOfEarlierUnits is Channel.WarnOfEarlierUnit for an export.
-func (x Export) WarnOfEarlierUnits(ctx context.Context, r *Reader) error {
-	all, err := readUnitChanges(iam.ForOrg(ctx, r.org), r.s.DB, r.org, `at_ms > $2`, x.From.UnixMilli())
-	byChannel := map[string]UnitChanges{}
-	for _, c := range all {
-		byChannel[c.Channel] = append(byChannel[c.Channel], c)
+// LaterUnitChanges has the first change after some time, for each channel of a type or a source.
+type LaterUnitChanges map[unitOwner]UnitChange
+
+type unitOwner struct{ channel, typ, source string }
+
+// UnitChangesAfter returns the changes of all channels after a time. Show only those of sources that the caller may read.
+func (r *Reader) UnitChangesAfter(ctx context.Context, at int64) (LaterUnitChanges, error) {
+	all, err := readUnitChanges(iam.ForOrg(ctx, r.org), r.s.DB, r.org, `at_ms > $2`, at)
+	if err != nil {
+		return nil, err
 	}
+	first := LaterUnitChanges{}
+	for _, c := range slices.Backward(all) {
+		first[unitOwner{c.Channel, c.Type, c.Source}] = c
+	}
+	return first, nil
+}
+
+// Of returns the first change of a channel.
+func (all LaterUnitChanges) Of(name tsdb.Name) (UnitChange, bool) {
+	own, hasOwn := all[unitOwner{channel: name.Channel, source: name.Source}]
+	typ, _, hasType := strings.Cut(name.Source, ":")
+	shared, found := all[unitOwner{channel: name.Channel, typ: typ}]
+	if hasType && found && (!hasOwn || shared.At < own.At) {
+		return shared, true
+	}
+	return own, hasOwn
+}
+
+// WarnOfEarlierUnits is Channel.WarnOfEarlierUnit for an export. It warns once for each channel name.
+func (x Export) WarnOfEarlierUnits(ctx context.Context, r *Reader) error {
+	changes, err := r.UnitChangesAfter(ctx, x.From.UnixMilli())
+	if err != nil {
+		return err
+	}
+	warned := map[string]bool{}
 	for _, c := range x.Channels {
-		if change, found := byChannel[c.Channel].After(c.Source, x.From.UnixMilli()); found {
+		if change, found := changes.Of(c.Name); found && !warned[c.Channel] {
 			warning.From(ctx).Add(change.advice())
-			delete(byChannel, c.Channel)
+			warned[c.Channel] = true
 		}
 	}
-	return err
+	return nil
 }
 
 // warnOfEarlierUnits warns of imported readings whose times had another unit.

@@ -138,6 +138,7 @@ func (s *server) completeRead(op *huma.Operation) {
 		op.Middlewares = append(op.Middlewares, s.tag)
 		op.Responses = tagResponse()
 	}
+	op.Middlewares = append(op.Middlewares, sendWarnings)
 }
 
 // completeChange adds what all authenticated changes share.

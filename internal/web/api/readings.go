@@ -13,6 +13,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/recheck"
+	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
@@ -274,8 +275,10 @@ func (s *server) exportReadings(ctx context.Context, actor iam.Actor, in *struct
 	if in.Format == "parquet" {
 		write, kind = x.WriteParquet, "application/vnd.apache.parquet"
 	}
+	warnings := warning.From(ctx)
 	return &huma.StreamResponse{Body: func(ctx huma.Context) {
 		defer release()
+		warnings.WriteHeaders(ctx.AppendHeader) // a stream sets no status, with which they would be sent
 		r, w := humago.Unwrap(ctx)
 		out := &recheck.Writer{To: &lasting{w: w, rc: http.NewResponseController(w), kind: kind}, Check: func() error {
 			actor, err := s.caller(r)

@@ -8,7 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
-// sendWarnings is the middleware that puts the warnings of a change into the headers of its answer.
+// sendWarnings is the middleware that puts the warnings of a request into the headers of its answer.
 func sendWarnings(c huma.Context, next func(huma.Context)) {
 	if resource.IsApplying(c.Context()) { // the apply collects them
 		next(c)

@@ -73,6 +73,10 @@ func (o *operand) scan(ctx context.Context, sc scope, m metric) error {
 		r.Wants = func(source string) bool { return ctx.Err() == nil && sc.ofSource.match(s.appendSource(set, source)) }
 	}
 	out := sampler{sampling: how, warn: s.warn, room: 2 * r.Limit}
+	units, err := s.newUnitCheck(ctx, r.From)
+	if err != nil {
+		return err
+	}
 	var sampled []tsdb.Point
 	addPoints := func(name tsdb.Name, points []tsdb.Point) error {
 		out.floats = out.floats[:0]
@@ -89,10 +93,11 @@ func (o *operand) scan(ctx context.Context, sc scope, m metric) error {
 				return err
 			}
 		}
+		units.check(name)
 		return o.add(ctx, s.appendSource(set, name.Source), out.floats)
 	}
 	var divided []tsdb.Name // by the filter; they are read once the scan has ended
-	err := sc.fleet.Scan(ctx, r, func(name tsdb.Name, points []tsdb.Point) error {
+	err = sc.fleet.Scan(ctx, r, func(name tsdb.Name, points []tsdb.Point) error {
 		if how.filter == nil || !slices.ContainsFunc(points, how.filter.divides) {
 			return addPoints(name, points)
 		}

@@ -89,6 +89,10 @@ func (s *source) load(ctx context.Context, from, to int64, matchers []*labels.Ma
 		}
 	}
 	grid.Traced = how.isTraced()
+	units, err := s.newUnitCheck(ctx, from)
+	if err != nil {
+		return nil, err
+	}
 	var selected []promql.Series
 	for _, c := range found {
 		points, err := s.read(ctx, c.Channel, from, to, grid)
@@ -109,6 +113,7 @@ func (s *source) load(ctx context.Context, from, to int64, matchers []*labels.Ma
 		if err := s.warnOfAveragedCounter(ctx, how, c.Channel); err != nil {
 			return nil, err
 		}
+		units.check(c.Name)
 		selected = append(selected, promql.Series{Metric: c.labels, Floats: floats})
 	}
 	return selected, nil
@@ -133,6 +138,26 @@ func (s *source) sample(how sampling, points []tsdb.Point) ([]promql.FPoint, err
 func (s *source) warn(text string) {
 	if !slices.Contains(s.warnings, text) {
 		s.warnings = append(s.warnings, text)
+	}
+}
+
+// A unitCheck warns of the series of a selector whose period starts before a change of their unit, once for each channel name.
+type unitCheck struct {
+	s       *source
+	changes history.LaterUnitChanges
+	warned  map[string]bool
+}
+
+func (s *source) newUnitCheck(ctx context.Context, from int64) (unitCheck, error) {
+	changes, err := s.reader.UnitChangesAfter(ctx, from)
+	return unitCheck{s, changes, map[string]bool{}}, err
+}
+
+func (u unitCheck) check(name tsdb.Name) {
+	change, found := u.changes.Of(name)
+	if found && !u.warned[name.Channel] {
+		u.warned[change.Channel] = true
+		u.s.warn(metricName(name.Channel) + ": " + change.Note(time.UTC))
 	}
 }
 
