@@ -86,20 +86,6 @@ func readingAverage(r client.Reading) string {
 	return text
 }
 
-// noteExpired says so if the period of a query starts before the oldest single readings that are kept.
-func (e *env) noteExpired(ctx context.Context, r *remote, since time.Time, remedy string) {
-	if since.IsZero() || time.Since(since) < 24*time.Hour {
-		return
-	}
-	keep, err := r.api().GetRecording(ctx, r.org)
-	if err != nil {
-		return // the caller may read readings, but not the settings
-	}
-	if since.Before(time.Now().AddDate(0, 0, -int(valueOf(keep.RawDays))-1)) {
-		e.note("Readings older than %d days are kept only as aggregates; %s.", valueOf(keep.RawDays), remedy)
-	}
-}
-
 func historyList(e *env) *cobra.Command {
 	var q client.ListChannelsQuery
 	var after string // the client wants a number, but it is for the server to judge
@@ -148,7 +134,6 @@ func historyExport(e *env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		e.noteExpired(ctx, r, since, "keepmq history query --step shows them; the file has those of days with up to two readings")
 		return sheet.save(e, r, func(api *client.Client) (io.ReadCloser, error) { return api.ExportReadings(ctx, r.org, q) })
 	})
 }

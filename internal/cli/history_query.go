@@ -75,9 +75,6 @@ func historyQuery(e *env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if !step.isSet() {
-			e.noteExpired(ctx, r, since, "add --step to see them")
-		}
 		head, row := readingColumns(p, step.isSet(), q.Average != "")
 		return listOf(r.api().ListReadings(ctx, r.org, q)).print(e, head, row)
 	})

@@ -58,13 +58,17 @@ func (x Export) read(ctx context.Context, fn func(Channel, tsdb.View) error) err
 	return readAll(x.Channels)
 }
 
+// readings calls fn with a channel's readings in a period, as the export has them.
+func (x Export) readings(v tsdb.View, from, to int64, fn func([]tsdb.Point) error) error {
+	if x.WithSparse {
+		return ReadingsWithSparse(v, from, to, fn)
+	}
+	return v.Readings(from, to, fn)
+}
+
 func (x Export) each(ctx context.Context, fn func(tsdb.Name, tsdb.Point) error) error {
 	return x.read(ctx, func(c Channel, v tsdb.View) error {
-		readings := tsdb.View.Readings
-		if x.WithSparse {
-			readings = ReadingsWithSparse
-		}
-		return readings(v, x.From.UnixMilli(), x.To.UnixMilli(), func(points []tsdb.Point) error {
+		return x.readings(v, x.From.UnixMilli(), x.To.UnixMilli(), func(points []tsdb.Point) error {
 			for _, p := range points {
 				if err := fn(c.Name, p); err != nil {
 					return err

@@ -209,6 +209,12 @@ func (s *server) listReadings(ctx context.Context, actor iam.Actor, in *struct {
 		q := history.StepQuery{From: from, To: to, Step: step, Zone: in.Zone, Months: in.CalendarStep != "", ByTime: in.Average == "time"}
 		return listSteps(ctx, c, q)
 	}
+	if step == 0 {
+		single := history.Export{Channels: []history.Channel{c}, From: from, To: to}
+		if err := single.WarnOfExpired(ctx); err != nil {
+			return nil, err
+		}
+	}
 	points, err := c.Query(ctx, from, to, step, in.Zone)
 	out := &body[list[Reading]]{Body: list[Reading]{Items: make([]Reading, len(points))}}
 	for i, p := range points {
@@ -269,6 +275,10 @@ func (s *server) exportReadings(ctx context.Context, actor iam.Actor, in *struct
 	}
 	release, err := r.ExportTurn(ctx)
 	if err != nil {
+		return nil, err
+	}
+	if err := x.WarnOfExpired(ctx); err != nil {
+		release()
 		return nil, err
 	}
 	write, kind := x.WriteCSV, "text/csv; charset=utf-8"

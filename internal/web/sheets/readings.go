@@ -53,8 +53,7 @@ func (r *Request) WriteReadings(ctx context.Context, out *csvsheet.Writer, x Rea
 	if err := out.Header(out.TimeHeading("Time"), "Device", "Channel", "Value", "Unit", "Exact time", "Note"); err != nil {
 		return err
 	}
-	w := readingsWriter{request: r, out: out, from: x.From.UnixMilli(), to: x.To.UnixMilli(), rawDays: reader.Keep.Raw,
-		byChannel: map[string]history.UnitChanges{}}
+	w := readingsWriter{request: r, out: out, from: x.From.UnixMilli(), to: x.To.UnixMilli(), byChannel: map[string]history.UnitChanges{}}
 	for some := range slices.Chunk(channels, iam.MaxLimit) {
 		displays, err := reader.Displays(ctx, some...)
 		if err != nil {
@@ -85,7 +84,6 @@ type readingsWriter struct {
 	request  *Request
 	out      *csvsheet.Writer
 	from, to int64
-	rawDays  int64
 
 	visible   history.Fleet
 	checkedAt time.Time
@@ -123,8 +121,8 @@ func (w *readingsWriter) check(ctx context.Context, source string) error {
 }
 
 func (w *readingsWriter) write(ctx context.Context, v tsdb.View, name tsdb.Name, unit string) error {
-	completeFrom := min(w.to, time.Now().UnixMilli()-w.rawDays*day)
-	written := map[int64]int64{} // how many numbers of each day before that
+	completeFrom := min(w.to, time.Now().UnixMilli()-day) // readings are kept for a day at least, whatever the retention has been
+	written := map[int64]int64{}                          // how many numbers of each day before that
 	err := history.ReadingsWithSparse(v, w.from, w.to, func(points []tsdb.Point) error {
 		if err := w.check(ctx, name.Source); err != nil {
 			return err
@@ -160,12 +158,16 @@ func (w *readingsWriter) write(ctx context.Context, v tsdb.View, name tsdb.Name,
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(days, func(p tsdb.Point) bool { return p.Count > written[p.Time-p.Time%day] }) {
-		return nil
+	for _, p := range slices.Backward(days) {
+		start := p.Time - p.Time%day
+		if p.Count > written[start] {
+			kept := time.UnixMilli(start + day).UTC().Format("2 Jan 2006")
+			note := fmt.Sprintf("Readings older than %s (UTC) have expired and are not in this file. Only their aggregates are kept.", kept)
+			w.out.Text("", name.Source, name.Channel, "", "", "", note)
+			return w.out.EndRow()
+		}
 	}
-	note := fmt.Sprintf("Readings older than %d days have expired and are not in this file. Only their aggregates are kept.", w.rawDays)
-	w.out.Text("", name.Source, name.Channel, "", "", "", note)
-	return w.out.EndRow()
+	return nil
 }
 
 // addValue adds a reading's value. A spreadsheet keeps 15 digits, so a longer integer is written as a text.
