@@ -163,9 +163,42 @@ func historySet(e *env, verb, short string, enabled *bool) *cobra.Command {
 	c.Flags().Int64Var(&minutes, "minute-days", 0, "keep aggregates by minute this many days")
 	c.Flags().Int64Var(&hours, "hour-days", 0, "keep aggregates by hour this many days")
 	c.Flags().Int64Var(&days, "day-days", 0, "keep aggregates by day this many days")
+	yes := yesFlag(c)
 	return e.withOrg(c, func(ctx context.Context, r *remote, _ []string) error {
 		in.RawDays, in.MinuteDays = unlessZero(raw), unlessZero(minutes)
 		in.HourDays, in.DayDays = unlessZero(hours), unlessZero(days)
-		return answerOf(r.api().UpdateRecording(ctx, r.org, in)).print(e, e.printRecording)
+		losses := retentionLosses(ctx, r, in)
+		if losses != "" && e.asks(*yes) {
+			if err := e.confirmed("Delete "+losses+"?", "nothing was changed"); err != nil {
+				return err
+			}
+		}
+		set, err := r.api().UpdateRecording(ctx, r.org, in)
+		if err == nil && losses != "" && !e.asks(*yes) {
+			e.note("This deletes %s.", losses)
+		}
+		return answerOf(set, err).print(e, e.printRecording)
 	})
+}
+
+// retentionLosses names the data that a change of the retention deletes, or returns "".
+func retentionLosses(ctx context.Context, r *remote, change client.Recording) string {
+	if change.RawDays == nil && change.MinuteDays == nil && change.HourDays == nil && change.DayDays == nil {
+		return ""
+	}
+	present, err := r.api().GetRecording(ctx, r.org)
+	isKnown := err == nil // not everybody who may change the settings may read them
+	var losses []string
+	add := func(what string, before, after *int64) {
+		if after == nil || isKnown && *after >= valueOf(before) {
+			return
+		}
+		kept := time.Now().UTC().AddDate(0, 0, -int(*after)).Format(time.DateOnly)
+		losses = append(losses, fmt.Sprintf("all %s before %s (UTC)", what, kept))
+	}
+	add("single readings", present.RawDays, change.RawDays)
+	add("aggregates by minute", present.MinuteDays, change.MinuteDays)
+	add("aggregates by hour", present.HourDays, change.HourDays)
+	add("aggregates by day", present.DayDays, change.DayDays)
+	return strings.Join(losses, " and ")
 }
