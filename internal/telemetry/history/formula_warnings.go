@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/warning"
@@ -129,8 +130,12 @@ func unitConversionAdvice(text, input, from, to string) string {
 // warnOfUncomputed says which computed channels lack the readings that an import has added.
 func (s *Service) warnOfUncomputed(ctx context.Context, org auth.OrgID, readings []tsdb.Reading, outcomes []reading.Outcome) {
 	added := map[string][]tsdb.Correction{} // by type, one for each channel
+	oldest := map[string]int64{}            // by type
 	for i := range readings {
 		typ, _, _ := strings.Cut(readings[i].Source, ":")
+		if first, found := oldest[typ]; outcomes[i] == reading.Stored && (!found || readings[i].Time < first) {
+			oldest[typ] = readings[i].Time
+		}
 		isKnown := func(c tsdb.Correction) bool { return c.Name.Channel == readings[i].Channel }
 		if outcomes[i] == reading.Stored && (i == 0 || readings[i].Name != readings[i-1].Name || outcomes[i-1] != reading.Stored) &&
 			!slices.ContainsFunc(added[typ], isKnown) {
@@ -139,9 +144,22 @@ func (s *Service) warnOfUncomputed(ctx context.Context, org auth.OrgID, readings
 	}
 	for typ, channels := range added {
 		readers, _ := s.formulasReading(ctx, org, channels) // the readings are stored in any case
+		if len(readers) == 0 {
+			continue
+		}
+		set, err := s.SettingsOf(ctx, org)
+		if err != nil {
+			set.Keep = defaultRetention
+		}
+		// An import comes in batches, and only the whole retention is the same advice for all of them.
+		now := time.Now().UnixMilli()
+		days := min(set.Keep.Raw, now/dayMillis-1)
+		if oldest[typ] < now-days*dayMillis {
+			warning.From(ctx).Add(fmt.Sprintf("channels are computed only for the %d days for which single readings are kept, and some readings are older", days))
+		}
 		for _, p := range readers {
 			warning.From(ctx).Add("the computed channel " + reading.QuoteChannel(p.Channels[0]) + " lacks the new readings until you run: " +
-				"keepmq type channel " + safetext.ShellWords(typ, p.Channels[0]) + " --since 90d")
+				"keepmq type channel " + safetext.ShellWords(typ, p.Channels[0]) + fmt.Sprintf(" --since %dd", days))
 		}
 	}
 }
