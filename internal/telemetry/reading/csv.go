@@ -50,7 +50,8 @@ func (o Outcome) Reason() string {
 		return "only an aggregate with other values is left of that time; to correct it, import all of its readings with --replace, " +
 			"or first use keepmq history delete with --since and --until"
 	case Aggregated:
-		return "only aggregates are left of that period, and they seem to include it already"
+		return "only aggregates are left of that period, which cannot tell whether they include it; if they do not, " +
+			"import all readings of the period with --replace, or first use keepmq history delete with --since and --until"
 	case Crowded:
 		return "a channel may have 1,024 values at one time; give the readings more exact times"
 	case NoChannel:
