@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -122,6 +123,9 @@ func historyExport(e *env) *cobra.Command {
 			return err
 		}
 		q := client.ExportReadingsQuery{Since: since, Until: until, Format: strings.ToLower(format)}
+		if !c.Flags().Changed("format") && strings.EqualFold(filepath.Ext(sheet.file), ".parquet") {
+			q.Format = "parquet"
+		}
 		q.Device, q.Channel = selection(a)
 		q.Decimal = sheet.decimal
 		if q.Format == "spreadsheet" {

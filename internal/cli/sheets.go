@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"io"
+	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -31,6 +33,9 @@ func addSheetZone(c *cobra.Command) *zoneFlag {
 func (f *sheetFlags) save(e *env, r *remote, open func(*client.Client) (io.ReadCloser, error)) error {
 	if f.file == "" {
 		return r.download(e.out, nil, open)
+	}
+	if ending := strings.ToLower(filepath.Ext(f.file)); ending == ".xlsx" || ending == ".xls" || ending == ".ods" {
+		return hint("give a name that ends in .csv, which a spreadsheet opens", "--out: this command writes no %s files", ending)
 	}
 	return r.downloadFile(f.file, nil, open)
 }

@@ -251,6 +251,9 @@ func (s *server) exportReadings(ctx context.Context, actor iam.Actor, in *struct
 	Format string `query:"format" enum:"csv,parquet,spreadsheet" default:"csv" doc:"csv can be imported again; spreadsheet is CSV with units and local times."`
 	InSheet
 }) (*huma.StreamResponse, error) {
+	if from, to := in.period(); from.After(to) {
+		return nil, errs.E(errs.Invalid, "the period must start before it ends")
+	}
 	if in.Format == "spreadsheet" {
 		return s.readingsSheet(in.InReadings, in.InSheet)
 	}
