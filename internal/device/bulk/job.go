@@ -131,6 +131,7 @@ func (n *NewJob) check() error {
 // Begin begins a job in the name of a. It returns when that is kept; the job is done then,
 // whether or not a waits for it.
 func (s *Service) Begin(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJob) (Job, error) {
+	created := s.Now().UTC().Truncate(time.Microsecond) // before the count, so that the job takes no newer device than it has counted
 	chosen, err := s.prepare(ctx, a, org, &n)
 	if err != nil {
 		return Job{}, err
@@ -139,7 +140,7 @@ func (s *Service) Begin(ctx context.Context, a iam.Actor, org auth.OrgID, n NewJ
 	if err != nil {
 		return Job{}, fmt.Errorf("make id: %w", err)
 	}
-	j := Job{NewJob: n, Org: org, ID: id.String(), Maker: a.Principal, Created: s.Now().UTC().Truncate(time.Microsecond), State: Running}
+	j := Job{NewJob: n, Org: org, ID: id.String(), Maker: a.Principal, Created: created, State: Running}
 	if !chosen.More {
 		j.Total = chosen.Count
 	}

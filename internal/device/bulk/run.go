@@ -57,7 +57,7 @@ func (s *Service) work(ctx context.Context) error {
 
 // some does what j asks with its next devices, and notes how far that came.
 func (s *Service) some(ctx context.Context, j Job) error {
-	devices, next, err := s.next(ctx, j)
+	devices, newer, next, err := s.nextBatch(ctx, j)
 	if err != nil {
 		if temporary(err) {
 			return err
@@ -77,7 +77,7 @@ func (s *Service) some(ctx context.Context, j Job) error {
 			j.State = Stopped
 		}
 	}
-	return s.note(ctx, j, len(devices), failures)
+	return s.note(ctx, j, len(devices)+len(newer), append(failures, newer...))
 }
 
 // countingDeletions has each deletion counted in its own transaction, since a filter does not find the device again

@@ -2,13 +2,16 @@ package bulk
 
 import (
 	"context"
+	"slices"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/fleetwalk"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // A storedFilter is the content of a job's column "filter".
@@ -41,6 +44,64 @@ func (s *Service) baselineOf(ctx context.Context, j Job) (fleetwalk.Baseline, er
 		return fleetwalk.Baseline{}, err
 	}
 	return walk.Begin(ctx, j.Total)
+}
+
+// nextBatch is next without the devices that were created after j: nobody has counted or confirmed those.
+// If j names such a device, it is returned as a failure.
+func (s *Service) nextBatch(ctx context.Context, j Job) (names []records.DeviceName, failures []Failure, position string, _ error) {
+	names, position, err := s.next(ctx, j)
+	if err != nil {
+		return nil, nil, "", err
+	}
+	newer, err := s.createdAfter(ctx, j, names)
+	if err != nil {
+		return nil, nil, "", err
+	}
+	names = slices.DeleteFunc(slices.Clone(names), func(d records.DeviceName) bool { return slices.Contains(newer, d) })
+	if len(j.Devices) == 0 || len(newer) == 0 {
+		return names, nil, position, nil
+	}
+	failures, err = s.refuseNewer(ctx, j, newer)
+	return names, failures, position, err
+}
+
+// createdAfter returns those of the named devices that are newer than j.
+func (s *Service) createdAfter(ctx context.Context, j Job, names []records.DeviceName) (newer []records.DeviceName, _ error) {
+	ctx = store.ForOrg(ctx, string(j.Org))
+	fields := func(d *records.DeviceName) []any { return []any{&d.Type, &d.ID} }
+	for some := range slices.Chunk(names, records.NamesAtOnce) {
+		q := iam.Statement{Args: []any{j.Org, j.Created.UnixMicro()}}
+		query := `SELECT d.type, d.id` + records.FromDevices + `AND d.created_at > $2 AND (d.type, d.id) IN ` + records.NameList(&q, some)
+		found, err := store.Collect(ctx, s.DB, fields, query, q.Args...)
+		if err != nil {
+			return nil, errs.While("find devices that are newer than a job", err)
+		}
+		newer = append(newer, found...)
+	}
+	return newer, nil
+}
+
+// refuseNewer returns a failure for each device. It does not reveal that a device exists outside the groups of the job's creator.
+func (s *Service) refuseNewer(ctx context.Context, j Job, newer []records.DeviceName) (failures []Failure, _ error) {
+	ctx, reach, err := s.Devices.Reach(ctx, j.by, j.Org, j.Action.needs(), rbac.SomeDevices)
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range newer {
+		err := s.DB.View(ctx, func(tx *store.Tx) error {
+			_, err := reach.Device(ctx, tx, d.Type, d.ID)
+			return err
+		})
+		switch {
+		case err == nil:
+			failures = append(failures, Failure{d, "it was created after the job began, so the job leaves it alone"})
+		case temporary(err):
+			return nil, err
+		default:
+			failures = append(failures, Failure{d, errs.Message(err)})
+		}
+	}
+	return failures, nil
 }
 
 // next returns the next devices of j, and its position after them, which is "" after the last ones.

@@ -7,6 +7,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
@@ -98,5 +99,52 @@ func TestJobStopsWhenItsGroupGetsAnotherCondition(t *testing.T) {
 	require.OK(t, w.work(ctx))
 	if got := read(t, w, j); got.State != Stopped || w.disabled(t, ours) != 0 {
 		t.Errorf("got %+v", got)
+	}
+}
+
+func TestJobLeavesNewerDevicesAlone(t *testing.T) {
+	for name, n := range map[string]NewJob{
+		"a selector": {Filter: Filter{Type: "t"}},
+		"a search":   {Filter: Filter{Prefix: "d"}},
+		"names":      {Devices: names("d000", "d001")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, ctx := newWorld(t, 2), t.Context()
+			n.Action.Do = Delete
+			j := require.Value(w.Begin(ctx, root, ours, n))
+			require.OK(t, w.Devices.DeleteDevice(ctx, root, ours, "t", "d001"))
+			newer := names("d001", "d002")
+			for _, d := range newer {
+				require.OK(t, iamtest.Third(w.Devices.CreateDevice(ctx, root, records.Device{Org: ours, Type: d.Type, ID: d.ID})))
+			}
+			require.OK(t, w.work(ctx))
+			for _, d := range newer {
+				require.OK(t, iamtest.Second(w.Devices.Device(ctx, root, ours, d.Type, d.ID)))
+			}
+			got, failures, err := w.Job(ctx, root, ours, j.ID)
+			require.OK(t, err)
+			told := strings.Contains(got.Note(), "1 of its 2 devices were gone")
+			if len(n.Devices) > 0 {
+				told = got.Failed == 1 && strings.Contains(failures[0].Message, "created after the job began")
+			}
+			if got.State != Done || got.Done != 1 || !told {
+				t.Errorf("got %+v, %v", got, failures)
+			}
+		})
+	}
+}
+
+func TestJobDoesNotRevealNewerDevicesOfOthers(t *testing.T) {
+	w, ctx := newWorld(t, 1), t.Context()
+	require.Value(w.Devices.CreateGroup(ctx, root, records.Group{Org: ours, ID: "g"}))
+	key, _, err := w.Registry.Applications.CreateApplication(ctx, root, records.Application{Org: ours, Role: "owner", Limited: true, Groups: []string{"g"}})
+	require.OK(t, err)
+	j := require.Value(w.Begin(ctx, iam.Actor{Principal: key.Principal()}, ours, NewJob{Action: Action{Do: Disable}, Devices: names("new")}))
+	require.OK(t, iamtest.Third(w.Devices.CreateDevice(ctx, root, records.Device{Org: ours, Type: "t", ID: "new"})))
+	require.OK(t, w.work(ctx))
+	_, failures, err := w.Job(ctx, root, ours, j.ID)
+	require.OK(t, err)
+	if len(failures) != 1 || failures[0].Message != errs.Message(records.NoDevice("t", "new")) {
+		t.Errorf("got %v", failures)
 	}
 }

@@ -116,7 +116,11 @@ func devicesAddedAndDeleted(w *world) {
 	w.add(behind, ahead)
 	w.add(w.lamps[cursor]) // its name has had its turn
 	w.finish()
-	w.expect(slices.Concat(w.lamps[1:cursor], w.lamps[cursor+2:last], []records.DeviceName{ahead}), "")
+	want := slices.Concat(w.lamps[1:cursor], w.lamps[cursor+2:last])
+	if !w.user.skipsNewer {
+		want = append(want, ahead)
+	}
+	w.expect(want, "")
 }
 
 // hawkBit 328: a rollout did not end when its remaining targets were deleted.

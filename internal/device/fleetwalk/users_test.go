@@ -36,6 +36,8 @@ type user struct {
 	cursor  string // how it stores a cursor, given the device's ID
 	visited string // selects TYPE:ID for each action on a device of the organisation $1
 	start   func(*world, selector.Selector) job
+
+	skipsNewer bool // it leaves out the devices that are created after its start
 }
 
 // A job is a user's walk.
@@ -59,12 +61,12 @@ const (
 
 var users = []user{
 	{name: "fleetwalk", batch: 10, cursor: "lamp:%s", visited: counted, start: startPlain},
-	{name: "bulk", batch: 100, cursor: "lamp:%s", visited: disabled, start: bulkWithPrefix("")},
+	{name: "bulk", batch: 100, cursor: "lamp:%s", visited: disabled, start: bulkWithPrefix(""), skipsNewer: true},
 	{name: "broadcast", batch: 500, cursor: "lamp:%s", visited: commanded, start: startBroadcast},
 	{name: "automation", batch: 500, cursor: `"cursor":{"Type":"lamp","ID":"%s"}`, visited: commanded, start: startAutomation},
 }
 
-var filteredBulk = user{name: "bulk", batch: 100, visited: disabled, start: bulkWithPrefix("0")}
+var filteredBulk = user{name: "bulk", batch: 100, visited: disabled, start: bulkWithPrefix("0"), skipsNewer: true}
 
 // A plainJob is the simplest user of the package. It counts its visits in each device's token_version.
 type plainJob struct {
