@@ -197,14 +197,20 @@ func (s *Service) prepareSelected(ctx context.Context, st *step) error {
 			return err
 		}
 	}
+	shortfall := st.Baseline.Shortfall(int64(st.Targets))
 	switch {
 	case !batch.Done || st.Remembered:
 	case st.Targets < len(targets.Devices):
 		st.abort(Failed, fmt.Sprintf("its owner may not act on %d of its devices", len(targets.Devices)-st.Targets), s.now())
+	case shortfall != "":
+		st.abort(Failed, shortfall, s.now())
 	case st.Targets == 0 && x.Where == "":
 		st.abort(Failed, "it has no devices to act on", s.now())
 	case st.Targets == 0:
 		st.Note = "no device meets its condition"
+		if owner.targets.Limited() {
+			st.Note = "no device in its owner's groups meets its condition"
+		}
 		st.leaveQueue(s.now())
 	default:
 		st.leaveQueue(s.now())
@@ -254,7 +260,8 @@ func (s *Service) nextBatch(ctx context.Context, st *step, owner rights, targets
 	if err != nil || !first || batch.Done {
 		return batch, err
 	}
-	st.Baseline, err = s.walk(owner, st.automation.selector()).Begin(ctx, 0) // without the group that targetsOf may have added
+	walk.Selector.Group = st.automation.selector().Group // without the group that targetsOf may have added
+	st.Baseline, err = walk.CountAndBegin(ctx)
 	return batch, err
 }
 

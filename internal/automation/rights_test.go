@@ -138,3 +138,25 @@ func TestDisabledOrganisationKeepsItsAutomations(t *testing.T) {
 	w.at("01-02 18:00")
 	w.matches(w.runs("on"), "failed: the organisation is disabled / waiting: 2 queued")
 }
+
+func TestLimitedOwnerLosesDeviceMidway(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.batch = 1
+	d := lights("on", "18:00")
+	d.Group, d.Where = "", `type = "lamp"`
+	w.create(w.member("ann", "member", "acme"), d)
+	leave := func(id string) {
+		require.OK(t, w.cfg.Devices.ChangeGroupDevices(w.ctx(), w.owner, w.org, "acme", nil, []records.DeviceName{{Type: "lamp", ID: id}}))
+	}
+	require.Value(w.Start(w.ctx(), w.owner, w.org, "on", "", false))
+	require.OK(t, w.work(t.Context()))
+	leave("a2")
+	w.settle()
+	w.matches(w.runs("on"), "failed: 1 queued; 1 of its 2 devices left the groups .*")
+	w.matches(w.alerts(), "failed")
+
+	leave("a1")
+	w.runNow("on")
+	w.matches(w.runs("on"), ".* / done: no device in its owner's groups meets its condition")
+}

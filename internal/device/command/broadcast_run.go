@@ -10,7 +10,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/downlink"
-	"github.com/keepmq/keepmq/internal/device/fleetwalk"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -47,7 +46,7 @@ func (s *Service) StartBroadcast(ctx context.Context, a iam.Actor, org auth.OrgI
 	if err != nil {
 		return Broadcast{}, outage.Wrap(err)
 	}
-	b.baseline, err = baselineOf(ctx, s.walk(reach, r))
+	b.baseline, err = s.walk(reach, r).CountAndBegin(ctx)
 	if err != nil {
 		return Broadcast{}, outage.Wrap(err)
 	}
@@ -76,22 +75,6 @@ func (r Request) auditDetail() map[string]any {
 		detail["point"], detail["value"] = point, value
 	}
 	return detail
-}
-
-// baselineOf returns the baseline of a new broadcast. Only the devices of a limited sender need to be counted for it.
-func baselineOf(ctx context.Context, walk fleetwalk.Walk) (fleetwalk.Baseline, error) {
-	if !walk.Reach.Limited() {
-		return walk.Begin(ctx, 0)
-	}
-	selection, err := walk.Selection(ctx)
-	if err != nil {
-		return fleetwalk.Baseline{}, err
-	}
-	count, err := selection.Count(ctx, walk.DB)
-	if err != nil {
-		return fleetwalk.Baseline{}, err
-	}
-	return walk.Begin(ctx, int64(count))
 }
 
 // queueBatches queues one batch for each organisation. Its broadcasts go one after the other, so that devices get them in order.

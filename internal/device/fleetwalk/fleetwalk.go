@@ -2,11 +2,13 @@
 // Bulk jobs, broadcasts and automations use it.
 //
 // A walk holds no list of devices. It pages by key, in the order of type and ID, so its whole state is a cursor and a Baseline.
-// The caller stores those two, and repeats these steps:
+// The caller gets the Baseline from Begin or CountAndBegin, stores those two, and repeats these steps:
 //
 //  1. Look up the account's present rights, and build a Walk with them.
 //  2. Call Next with the stored cursor.
 //  3. Act on the batch, and store its cursor. This is the commit point. After a crash or a failed commit, go back to step 1.
+//
+// After the last batch, the caller reports the Shortfall: single devices can leave a limited account's groups without an error.
 //
 // These invariants hold:
 //
@@ -129,6 +131,22 @@ func (w Walk) Begin(ctx context.Context, count int64) (Baseline, error) {
 		}
 	}
 	return b, nil
+}
+
+// CountAndBegin is Begin for a caller that has not counted the devices. Only those of a limited account need to be counted.
+func (w Walk) CountAndBegin(ctx context.Context) (Baseline, error) {
+	if !w.Reach.Limited() {
+		return w.Begin(ctx, 0)
+	}
+	selection, err := w.Selection(ctx)
+	if err != nil {
+		return Baseline{}, err
+	}
+	count, err := selection.Count(ctx, w.DB)
+	if err != nil {
+		return Baseline{}, err
+	}
+	return w.Begin(ctx, int64(count))
 }
 
 // readGroup returns a group's time of creation in microseconds, or 0 if it is deleted, and its condition.
