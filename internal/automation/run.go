@@ -235,6 +235,9 @@ func (s *Service) updateRun(ctx context.Context, tx *store.Tx, x *record, r run)
 			return err
 		}
 	}
+	if err := r.endBroadcast(ctx, tx); err != nil {
+		return err
+	}
 	text, err := json.Marshal(r.progress)
 	if err != nil {
 		return err
@@ -242,6 +245,18 @@ func (s *Service) updateRun(ctx context.Context, tx *store.Tx, x *record, r run)
 	tx.OnCommit(s.finished.Notify)
 	const q = `UPDATE automation_run SET turn = $3, check_at = $4, progress = $5, version = version + 1 WHERE org = $1 AND id = $2`
 	return errs.While("store a run", store.Exec(ctx, tx, q, r.org, r.id, r.turn, store.MicrosOrZero(r.check), string(text)))
+}
+
+// endBroadcast gives the broadcast of r its final state, once r has left the queue.
+func (r *run) endBroadcast(ctx context.Context, tx *store.Tx) error {
+	if r.turn != 0 || r.Broadcast == "" {
+		return nil
+	}
+	reason := ""
+	if r.Ending != "" {
+		reason = "its automation's run has ended early: " + r.Note
+	}
+	return command.EndBatches(ctx, tx, r.org, r.Broadcast, reason)
 }
 
 func (r *run) audit(ctx context.Context, tx *store.Tx, x *record) error {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/device/downlink"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -138,6 +139,26 @@ func TestBatchesSurviveFailedCommits(t *testing.T) {
 	require.Value(w.Pause(w.ctx(), w.owner, w.org, "on"))
 	require.OK(t, w.commit(w.ctx(), prepared))
 	w.matches(w.runs("on"), ".*/ stopped: 4 queued; the automation was paused")
+}
+
+func TestBroadcastFollowsItsRun(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.batch = 1
+	w.create(w.owner, lights("on", "18:00"))
+	latest := func() string {
+		all, _, err := w.cfg.Commands.Broadcasts(w.ctx(), w.owner, w.org, iam.Page{})
+		require.OK(t, err)
+		return fmt.Sprintf("%s %d %s", all[0].State, all[0].Total, all[0].Reason)
+	}
+	w.runNow("on")
+	w.matches(latest(), "queued 2 ")
+
+	require.Value(w.Start(w.ctx(), w.owner, w.org, "on", "", false))
+	require.OK(t, w.work(t.Context()))
+	w.matches(latest(), "queueing 1 ")
+	require.Value(w.Pause(w.ctx(), w.owner, w.org, "on"))
+	w.matches(latest(), "stopped 1 .*the automation was paused")
 }
 
 // BenchmarkEvening measures 10,000 automations that are due together, and then one for 100,000 devices.

@@ -13,7 +13,7 @@ import (
 )
 
 // A Batch is a part of a broadcast whose caller walks the devices itself, and stores the commands in its own
-// transaction. That lets the caller commit them together with its cursor.
+// transaction. That lets the caller commit them together with its cursor. The caller ends the broadcast with EndBatches.
 type Batch struct {
 	s         *Service
 	sender    iam.Actor
@@ -38,7 +38,7 @@ func (s *Service) NewBatch(
 	}
 	b := &Batch{s: s, sender: a, request: r, first: id == "", names: names}
 	if b.first {
-		b.broadcast, err = s.newBroadcast(ctx, a, org, r, BroadcastQueued)
+		b.broadcast, err = s.newBroadcast(ctx, a, org, r, broadcastOpen)
 	} else {
 		b.broadcast, err = readBroadcast(ctx, s.cfg.DB, org, id)
 	}
@@ -117,6 +117,17 @@ func (b *Batch) audit(ctx context.Context, tx *store.Tx) error {
 
 // Deliver starts the delivery. Call it after Store's transaction, also if its commit has failed.
 func (b *Batch) Deliver(ctx context.Context) error { return b.s.offer(ctx, b.commands) }
+
+// EndBatches records that no Batch follows in a broadcast. reason says why some devices are left out, and is "" if none is.
+// It does not change a broadcast that has ended, or was cancelled.
+func EndBatches(ctx context.Context, tx *store.Tx, org auth.OrgID, id, reason string) error {
+	state := BroadcastQueued
+	if reason != "" {
+		state = BroadcastStopped
+	}
+	const q = `UPDATE command_broadcast SET state = $3, reason = $4 WHERE org = $1 AND id = $2 AND state = $5`
+	return errs.While("end a broadcast", store.Exec(ctx, tx, q, org, id, state, reason, broadcastOpen))
+}
 
 // Counted is Broadcast without a check of permissions.
 func (s *Service) Counted(ctx context.Context, org auth.OrgID, id string) (Broadcast, error) {

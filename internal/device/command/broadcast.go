@@ -25,6 +25,10 @@ const (
 	BroadcastStopped   = "stopped" // before every device had its command
 )
 
+// broadcastOpen is the stored state of a broadcast that gets its commands from Batches, until EndBatches.
+// It is shown as BroadcastQueueing, but Run must not queue it.
+const broadcastOpen = "open"
+
 // A Broadcast is one command to the devices of a selector. Each gets a Command of its own, and they share the payload.
 type Broadcast struct {
 	ID      string
@@ -263,8 +267,12 @@ func (t tally) save(ctx context.Context, tx *store.Tx) error {
 	return nil
 }
 
-// count fills in the counts of b. Like readRows, it includes the expiries and cancellations that are not stored yet.
+// count fills in the counts of b, and the state to show. Like readRows, it includes the expiries and cancellations that are not stored yet.
 func (s *Service) count(ctx context.Context, b *Broadcast) error {
+	_, sending := s.sending.Load(b.ID)
+	if b.State == broadcastOpen || sending && b.State == BroadcastStopped {
+		b.State, b.Reason = BroadcastQueueing, ""
+	}
 	type total struct {
 		status   Status
 		canReply bool

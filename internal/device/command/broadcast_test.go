@@ -108,6 +108,22 @@ func TestBroadcastIsCancelledAtOnce(t *testing.T) {
 	}
 }
 
+func TestInterruptedSendIsNotShownAsComplete(t *testing.T) {
+	f, ctx := start(t), t.Context()
+	f.addOffline(maxBatch)
+	request := Request{Type: "pump", Name: "stop"}
+	f.updatesLeft.Store(1)
+	_, err := f.Send(ctx, f.admin, f.org, request)
+	f.refused(err, errs.Conflict, "only for the first 200 of 201")
+	f.updatesLeft.Store(math.MaxInt64)
+	all, _, err := f.Broadcasts(ctx, f.admin, f.org, iam.Page{})
+	require.OK(t, err)
+	f.afterBatches(1, all[0].ID, "stopped map[queued:200] its request was interrupted after 200 of 201 devices")
+
+	sent := require.Value(f.Send(ctx, f.admin, f.org, request))
+	f.afterBatches(0, sent[0].Broadcast, "queued map[queued:201] \n")
+}
+
 func TestBroadcastFailsOnlyUnfitDevices(t *testing.T) {
 	f, ctx := startFleet(t), t.Context()
 	_, err := f.registry.Devices.CreateDeviceType(ctx, f.admin, records.DeviceType{Org: f.org, ID: "valve"})

@@ -62,7 +62,7 @@ func (c Command) audit(ctx context.Context, tx *store.Tx, a iam.Actor) error {
 	return a.Record(ctx, tx, c.Device.Org, "command.send", c.Device.Type+":"+c.Device.ID, detail)
 }
 
-// joinBroadcast adds commands to a broadcast, if there is one. The first of them create it.
+// joinBroadcast adds commands to a broadcast, if there is one, and stores its state and reason. The first of them create it.
 func joinBroadcast(ctx context.Context, tx *store.Tx, b Broadcast, commands []Command) error {
 	if b.ID == "" {
 		return nil
@@ -70,11 +70,15 @@ func joinBroadcast(ctx context.Context, tx *store.Tx, b Broadcast, commands []Co
 	if err := b.insert(ctx, tx); err != nil {
 		return err
 	}
-	b, err := readBroadcast(ctx, tx, b.org, b.ID)
+	stored, err := readBroadcast(ctx, tx, b.org, b.ID)
 	if err != nil {
 		return err
 	}
-	return b.addCommands(ctx, tx, commands)
+	stored.Reason = ""
+	if stored.State != BroadcastCancelled {
+		stored.State, stored.Reason = b.State, b.Reason
+	}
+	return stored.addCommands(ctx, tx, commands)
 }
 
 // append puts a command at the end of its device's queue.

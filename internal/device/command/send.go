@@ -3,6 +3,7 @@ package command
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -74,10 +75,13 @@ func (s *Service) Send(ctx context.Context, a iam.Actor, org auth.OrgID, r Reque
 	}
 	var b Broadcast
 	if len(r.Devices) == 0 {
-		b, err = s.newBroadcast(ctx, a, org, r, BroadcastQueued)
+		// Nothing resumes it after a crash, so it is stored as stopped until its last commit.
+		b, err = s.newBroadcast(ctx, a, org, r, BroadcastStopped)
 		if err != nil {
 			return nil, outage.Wrap(err)
 		}
+		s.sending.Store(b.ID, true)
+		defer s.sending.Delete(b.ID)
 	}
 	commands, err := s.prepare(ctx, reach, org, r, names)
 	if err != nil {
@@ -97,6 +101,10 @@ func (s *Service) Send(ctx context.Context, a iam.Actor, org auth.OrgID, r Reque
 	}()
 	stored := 0
 	for batch := range slices.Chunk(commands, batchSize) {
+		b.Reason = fmt.Sprintf("its request was interrupted after %d of %d devices", stored+len(batch), len(commands))
+		if stored+len(batch) == len(commands) {
+			b.State, b.Reason = BroadcastQueued, ""
+		}
 		err := outage.Wrap(s.enqueue(ctx, a, reach, b, batch))
 		if err != nil && stored > 0 {
 			last := commands[stored-1].Device

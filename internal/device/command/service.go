@@ -72,6 +72,7 @@ type Service struct {
 
 	queueing, cancellation background.Signal
 	cancelledIn            sync.Map // the auth.OrgID of each cancelled broadcast that endCancelled has yet to handle
+	sending                sync.Map // the ID of each broadcast that Send is storing now
 }
 
 // New returns a Service. Call it before the Dispatcher runs.

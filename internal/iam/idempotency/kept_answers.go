@@ -32,6 +32,10 @@ var ErrAtWork = errors.New("it is being carried out")
 
 var errAtWork = errs.Wrap(errs.Conflict, ErrAtWork, "a request with this idempotency key is being carried out; ask again for its answer")
 
+// An audit record proves only a request's first commit, and some requests have several.
+var errInterrupted = errs.E(errs.Conflict, "the server stopped before it answered this request, which is done in whole or in part; "+
+	"check the result before you send it again. What it created exists, and can get a new token or password")
+
 // A Repeatable is a request that its maker may send again, and that is carried out once.
 type Repeatable struct {
 	Org   auth.OrgID // that it is about; empty: none
@@ -106,7 +110,7 @@ func (r *Service) BeginRepeatable(ctx context.Context, a iam.Actor, q Repeatable
 			return err
 		}
 		if done {
-			return errs.E(errs.Conflict, "the request succeeded, but its answer was lost when the server stopped; what it created exists, and can get a new token or password")
+			return errInterrupted
 		}
 		_, err = tx.ExecContext(ctx, `UPDATE kept_answer SET request = $2, begun_at = $3 WHERE id = $1`, id, a.RequestID, now.UnixMicro())
 		return errs.While("keep request", err)

@@ -3,6 +3,7 @@ package idempotency_test
 import (
 	"bytes"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -42,6 +43,9 @@ func TestRepeatableAfterCrash(t *testing.T) {
 	w.Clock.Move(idempotency.AtWork)
 	if _, err := begin("3", "done"); errs.CodeOf(err) != errs.Conflict || errors.Is(err, idempotency.ErrAtWork) {
 		t.Errorf("it would be done twice: %v", err)
+	}
+	if _, err := begin("3", "done"); !strings.Contains(errs.Message(err), "in whole or in part") {
+		t.Errorf("its first commit counts as the whole request: %v", err)
 	}
 	if answer, err := begin("4", "not done"); answer != nil || err != nil {
 		t.Errorf("it is not done at all: %q, %v", answer, err)
