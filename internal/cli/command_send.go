@@ -24,6 +24,9 @@ const (
 // waitGrace is how long --wait goes on after the expiry, for an answer that is on its way.
 const waitGrace = 3 * time.Second
 
+// reasonGone explains a command that is no longer found. The server answers the same in both cases.
+const reasonGone = "its device was deleted meanwhile, or has left your groups"
+
 // sendFlags are the flags of keepmq command send.
 type sendFlags struct {
 	group, typ, where, file, format, wait string
@@ -177,7 +180,10 @@ func (e *env) awaitCommands(ctx context.Context, r *remote, all []client.Command
 	for i := range all {
 		c := &all[i]
 		deadline := began.Add(c.Expires.Sub(c.Created) + waitGrace)
-		if err := e.awaitCommand(ctx, r, c, wait, deadline, len(all) == 1); err != nil {
+		err := e.awaitCommand(ctx, r, c, wait, deadline, len(all) == 1)
+		if hasStatus(err, http.StatusNotFound) {
+			c.Reason = reasonGone // the status stays the last that is known
+		} else if err != nil {
 			return &hintError{err, "the command is not withdrawn; see: keepmq command show " + c.ID}
 		}
 		if _, good := commandOutcome(*c, wait); !good {
@@ -190,6 +196,8 @@ func (e *env) awaitCommands(ctx context.Context, r *remote, all []client.Command
 	switch c := all[0]; {
 	case len(all) > 1:
 		return hint("keepmq command show ID has the details", "%d of %d devices have not confirmed the command", unconfirmed, len(all))
+	case c.Reason == reasonGone:
+		return hint("see: keepmq device list", "the command is not confirmed: %s", reasonGone)
 	case c.Doubt != "" && c.Doubt != string(command.Assumed):
 		return hint("look at the device before you send it again", "its status is %s, and the outcome is %s", c.Status, command.Doubt(c.Doubt).Explain())
 	case c.Status == string(command.Delivered):

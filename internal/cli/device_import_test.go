@@ -99,7 +99,12 @@ func (s *importServer) start(t *testing.T) {
 		}
 		s.importMany(w, r)
 	})
-	server := httptest.NewTLSServer(mux)
+	useServer(t, mux)
+}
+
+// useServer serves until the test ends, and points the command at the server.
+func useServer(t *testing.T, h http.Handler) {
+	server := httptest.NewTLSServer(h)
 	t.Cleanup(server.Close)
 	dir := t.TempDir()
 	ca := filepath.Join(dir, "ca.pem")
