@@ -66,6 +66,10 @@ func (e *Error) Error() string {
 	return e.Detail
 }
 
+// ErrInDoubt is wrapped by the error of a POST whose connection broke, if no later attempt has learnt the outcome.
+// Another call has another idempotency key, so it could do the same twice.
+var ErrInDoubt = errors.New("the connection broke before the server answered, so the request may be done in whole or in part")
+
 // Do makes a request to path, which is what follows /api/v1. in is the body, nil for
 // none. out gets the answer: nothing if it is nil, the bytes if it is a *[]byte. There is
 // a method for each operation, which does this.
@@ -81,6 +85,7 @@ func (c *Client) Do(ctx context.Context, method, path string, in, out any) error
 	if method == http.MethodPost && c.Token != "" {
 		key = rand.Text()
 	}
+	inDoubt := false
 	for n := 1; ; n++ {
 		answer, wait, err := c.once(ctx, method, path, key, body)
 		if err == nil {
@@ -90,6 +95,15 @@ func (c *Client) Do(ctx context.Context, method, path string, in, out any) error
 		// can be asked again, and what came too often, too.
 		var refused *Error
 		often := errors.As(err, &refused) && refused.Status == http.StatusTooManyRequests
+		switch {
+		case refused == nil && wait > 0: // the connection broke
+			inDoubt = key != ""
+		case refused != nil && wait == 0 && refused.Status < http.StatusInternalServerError: // the server's final answer
+			inDoubt = false
+		}
+		if inDoubt {
+			err = fmt.Errorf("%w; the last attempt: %w", ErrInDoubt, err)
+		}
 		if wait == 0 || wait > patience || c.Token == "" || !often && key == "" && method != http.MethodGet || n == attempts || ctx.Err() != nil {
 			return err
 		}

@@ -120,6 +120,8 @@ func (e *env) explain(err error) (message, advice string) {
 		return u.message, u.hint
 	case errors.As(err, &h):
 		return message, h.hint
+	case errors.Is(err, client.ErrInDoubt):
+		return client.ErrInDoubt.Error(), "check what was done before you run it again"
 	case errors.As(err, &agent) && agent.Do != "":
 		return message, agent.Do
 	case errors.As(err, &remote):
