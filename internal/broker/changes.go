@@ -147,7 +147,11 @@ func (c *conn) adopt() error {
 		c.subs.remove(k)
 		c.subs.formerSubs = true
 		c.log().Info("subscription withdrawn", "topic", topic.Clip(s.Filter.String()))
-		c.show(Decided{On: OnSubscribe, Refused: true, Topic: s.Filter.String(), Inside: s.Filter.String(), Reason: "the client's permissions have changed: the subscription is withdrawn"})
+		const reason = "the client's permissions have changed: the subscription is withdrawn"
+		c.show(Decided{On: OnSubscribe, Refused: true, Topic: s.Filter.String(), Inside: s.Filter.String(), Reason: reason})
+		if c.b.cfg.Refusals != nil {
+			c.record(auth.Subscribe, s.Filter.String(), reason+"; the client must subscribe again once it has the right")
+		}
 	}
 	return c.renewRecipient(grant)
 }

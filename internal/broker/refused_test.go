@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -100,4 +101,17 @@ func (e *fullDisk) Claim(ctx context.Context, k engine.Claim) (engine.Claimed, e
 		return engine.Claimed{}, engine.ErrDiskFull
 	}
 	return e.Engine.Claim(ctx, k)
+}
+
+// MQTT cannot tell a client that a subscription has ended, so its owner must be able to find out.
+func TestWithdrawnSubscriptionIsARefusal(t *testing.T) {
+	log := refusal.NewLog(nil)
+	bubble(t, func(c *Config) { c.Refusals = log }, func(t *testing.T, w *world) {
+		w.connect(mqtt.V5, "c", nil).sub("cmd/#", 1)
+		w.dir.set(testOrg, "u", func(u *user) { u.spec.Rules = []auth.Rule{{Action: auth.Subscribe, Filter: filter("news/#")}} })
+		synctest.Wait()
+		if all := log.List(string(testOrg)); len(all) != 1 || all[0].Topic != "cmd/#" || all[0].Action != auth.Subscribe.String() {
+			t.Errorf("the log has %+v", all)
+		}
+	})
 }
