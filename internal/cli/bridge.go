@@ -106,6 +106,18 @@ func bridgeAdd(e *env) *cobra.Command {
 func bridgeList(e *env) *cobra.Command {
 	head := []string{"NAME", "OTHER BROKER", "STATE", "IN", "OUT", "LAST ERROR"}
 	return listCommand(e, "list", "List bridges and their state", op.ListBridges, head, func(b client.Bridge) []string {
-		return []string{b.Name, b.Address, b.State.Status, itoa(b.State.In), itoa(b.State.Out), failure(b)}
+		return []string{b.Name, b.Address, b.State.Status, itoa(b.State.In), itoa(b.State.Out), bridgeTrouble(b)}
 	})
+}
+
+// bridgeTrouble returns a bridge's last error, and the messages that it has discarded.
+func bridgeTrouble(b client.Bridge) string {
+	if b.State.Lost == 0 {
+		return failure(b)
+	}
+	lost := fmt.Sprintf("%d discarded; last: %s", b.State.Lost, b.State.Refusal)
+	if b.State.Failed.IsZero() {
+		return lost
+	}
+	return failure(b) + "; " + lost
 }

@@ -372,6 +372,9 @@ func (s *Set) buildIntegrations(p Process) {
 		Warn: func(ctx context.Context, b applications.Bridge, summary string) error {
 			return s.Alerts.Raise(ctx, bridgeAlert(b, bridgeRetainedRule, summary))
 		},
+		Dropped: func(ctx context.Context, b applications.Bridge, summary string) error {
+			return s.Alerts.Raise(ctx, bridgeAlert(b, bridgeDroppedRule, summary))
+		},
 		Synced: func(ctx context.Context, b applications.Bridge) error {
 			return s.Alerts.Resolve(ctx, bridgeAlert(b, bridgeRetainedRule, ""))
 		},
@@ -391,6 +394,7 @@ func (s *Set) buildIntegrations(p Process) {
 // The rules of the alerts about bridges.
 const (
 	bridgeDownRule     = "bridge.down"
+	bridgeDroppedRule  = "bridge.dropped"
 	bridgeRetainedRule = "bridge.retained"
 )
 

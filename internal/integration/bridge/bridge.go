@@ -53,6 +53,8 @@ type Config struct {
 	// Down tells an organisation that a bridge has not been connected for DownAfter, and Up that this is over.
 	Down func(ctx context.Context, b applications.Bridge, summary string) error
 	Up   func(ctx context.Context, b applications.Bridge) error
+	// Dropped tells an organisation that a bridge has discarded messages.
+	Dropped func(ctx context.Context, b applications.Bridge, summary string) error
 	// Synced, which is optional, takes back what Warn has said.
 	Synced func(ctx context.Context, b applications.Bridge) error
 }
@@ -205,6 +207,7 @@ func (s *Service) settle(ctx context.Context, parts *sync.WaitGroup, org auth.Or
 		})
 		parts.Go(func() { r.serveSyncs(own, s.syncs) })
 		parts.Go(func() { r.watchOutages(ctx, own.Done()) })
+		parts.Go(func() { r.reportLosses(ctx) })
 	}
 	for p, r := range s.running {
 		if (org == "" || p.Org == org) && !there[p] {

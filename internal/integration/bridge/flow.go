@@ -67,7 +67,7 @@ func (f *flow) take(ctx context.Context, m client.Message) error {
 		outcome = f.pass(&m)
 	}
 	if outcome == foreign {
-		f.state.change(func(s *State) { s.Lost, s.Refusal = s.Lost+1, "no route of the bridge covers its topic" })
+		f.state.lose("no route of the bridge covers its topic")
 	}
 	if outcome != passes || m.Retain && f.skipsReplays {
 		f.done(qos, id)
@@ -156,6 +156,9 @@ func hopeless(c mqtt.ReasonCode) bool {
 
 // lose counts a message that the receiver will never take.
 func (f *flow) lose(why *client.Refusal) {
-	text := f.side + ": " + safetext.Printable(why.Error(), maxQuoted)
-	f.state.change(func(s *State) { s.Lost, s.Refusal = s.Lost+1, text })
+	text := why.Error()
+	if why.Packet == mqtt.CONNACK { // the client has refused it, by a limit in that packet
+		text = "it exceeds what the server takes: " + why.Code.String()
+	}
+	f.state.lose(f.side + ": " + safetext.Printable(text, maxQuoted))
 }

@@ -73,6 +73,7 @@ type run struct {
 func newRun(c Config, b applications.Bridge) *run {
 	r := &run{cfg: c, b: b, done: make(chan struct{}), retry: background.NewSignal(), most: window, tracker: newTracker(), syncWanted: background.NewSignal()}
 	r.catchUpWanted = background.NewSignal()
+	r.state.dropped = background.NewSignal()
 	if b.MQTTVersion == applications.BridgeMQTT311 {
 		r.most = window311
 	}

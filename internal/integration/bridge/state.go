@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
@@ -42,6 +43,14 @@ type State struct {
 type status struct {
 	mu sync.Mutex // guards is
 	is State
+
+	dropped background.Signal // Lost has grown since the last alert
+}
+
+// lose counts a message that the bridge discards, and has the organisation notified.
+func (s *status) lose(why string) {
+	s.change(func(x *State) { x.Lost, x.Refusal = x.Lost+1, why })
+	s.dropped.Notify()
 }
 
 func (s *status) get() State {

@@ -63,6 +63,8 @@ var rules = []About{
 	{"queue.full", Condition, "A queue is almost full", High, "/clients",
 		"Connect its client, or delete the session if nobody needs it. With client.queue_full=drop_oldest, a full queue blocks no publishers."},
 	{"bridge.down", Condition, "A bridge is down", High, "/bridges", "The Bridges page says why. Messages wait until its queue is full."},
+	{"bridge.dropped", Event, "A bridge drops messages", High, "/bridges",
+		"The Bridges page counts them and says why. Check the bridge's topics, and its rights and limits at both brokers."},
 	{"route.dropped", Event, "A route drops messages", High, "/routes",
 		"The route's page counts them and says why. Repair the destination, and send with QoS 1."},
 	{"route.rewound", Event, "A route's destination has gone back in time", High, "/routes",

@@ -1,0 +1,38 @@
+package clients
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
+	"github.com/keepmq/keepmq/internal/mqtt/client"
+)
+
+// alertsSay waits until the organisation's alerts contain all texts.
+func (o *org) alertsSay(t *testing.T, texts ...string) {
+	t.Helper()
+	keepmq := o.command(t)
+	require.EventuallyOK(t, timeout, "the alert is raised", func() error {
+		alerts := keepmq("alert", "list", "--json", "--org", o.id)
+		for _, text := range texts {
+			if !strings.Contains(alerts, text) {
+				return fmt.Errorf("no %q in %s", text, alerts)
+			}
+		}
+		return nil
+	})
+}
+
+func TestBridgeReportsDiscardedMessages(t *testing.T) {
+	t.Parallel()
+	o := start(t, "--config", allowLoopback(t)).org(t, "plain")
+	far := roomyMosquitto(t, "max_packet_size 1000\n")
+	here := newBridgeEnd(t, "KeepMQ", o.mqttAddress(), o.TLS(), o.user(t, "tester"))
+	o.bridge(t, far, "site", nil, topics("out", "out/#", 1, "", ""))
+	o.becomes(t, "site", "connected")
+	large := client.Message{Topic: "out/large", Payload: make([]byte, 2000), QoS: 1}
+	here.publish(large, large)
+	o.alertsSay(t, "bridge.dropped", "so far: 2", "exceeds what the server takes")
+	contains(t, o.command(t)("bridge", "list", "--org", o.id), "2 discarded")
+}
