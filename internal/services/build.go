@@ -375,6 +375,9 @@ func (s *Set) buildIntegrations(p Process) {
 		Dropped: func(ctx context.Context, b applications.Bridge, summary string) error {
 			return s.Alerts.Raise(ctx, bridgeAlert(b, bridgeDroppedRule, summary))
 		},
+		Gap: func(ctx context.Context, b applications.Bridge, summary string) error {
+			return s.Alerts.Raise(ctx, bridgeAlert(b, bridgeGapRule, summary))
+		},
 		Synced: func(ctx context.Context, b applications.Bridge) error {
 			return s.Alerts.Resolve(ctx, bridgeAlert(b, bridgeRetainedRule, ""))
 		},
@@ -395,6 +398,7 @@ func (s *Set) buildIntegrations(p Process) {
 const (
 	bridgeDownRule     = "bridge.down"
 	bridgeDroppedRule  = "bridge.dropped"
+	bridgeGapRule      = "bridge.gap"
 	bridgeRetainedRule = "bridge.retained"
 )
 

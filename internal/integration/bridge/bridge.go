@@ -53,8 +53,9 @@ type Config struct {
 	// Down tells an organisation that a bridge has not been connected for DownAfter, and Up that this is over.
 	Down func(ctx context.Context, b applications.Bridge, summary string) error
 	Up   func(ctx context.Context, b applications.Bridge) error
-	// Dropped tells an organisation that a bridge has discarded messages.
+	// Dropped tells an organisation that a bridge has discarded messages, and Gap that it may have missed some.
 	Dropped func(ctx context.Context, b applications.Bridge, summary string) error
+	Gap     func(ctx context.Context, b applications.Bridge, summary string) error
 	// Synced, which is optional, takes back what Warn has said.
 	Synced func(ctx context.Context, b applications.Bridge) error
 }

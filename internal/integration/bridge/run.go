@@ -68,6 +68,10 @@ type run struct {
 	shortResends  int   // links in a row that have ended soon after a resend
 	knowsBit      bool  // it has accepted the bridge bit
 	freshSession  bool  // this run has seen its session begin
+
+	lastLink     time.Time              // when messages last passed; zero: not since this server started, or the bridge was resumed
+	firstSession bool                   // the other broker cannot have a session yet: the bridge is new, or has another address or client id
+	gap          atomic.Pointer[string] // the summary of an alert that is yet to be raised
 }
 
 func newRun(c Config, b applications.Bridge) *run {
@@ -94,6 +98,8 @@ func (r *run) takeOver(old *run) {
 	})
 	r.newSession = old.newSession || interrupted || bringsMore
 	r.farLost, r.overflowed, r.dropped = old.farLost, old.overflowed, old.dropped
+	r.lastLink = old.lastLink
+	r.firstSession = old.firstSession || r.b.Address != old.b.Address || r.b.Client != old.b.Client
 }
 
 // poke has the bridge try again soon if it waits.
@@ -166,6 +172,9 @@ func (r *run) connected(ctx context.Context) error {
 		return at(here, err)
 	}
 	defer near.Abort()
+	if !near.Server().SessionPresent && r.lastLink.IsZero() {
+		r.firstSession = true
+	}
 	began := time.Now()
 	far, keepsFlags, err := r.far(ctx, near)
 	if err != nil {
@@ -174,6 +183,9 @@ func (r *run) connected(ctx context.Context) error {
 	defer far.Abort()
 	r.newSession = r.newSession || !far.Server().SessionPresent
 	r.farLost = r.farLost || !far.Server().SessionPresent && near.Server().SessionPresent
+	if !far.Server().SessionPresent {
+		r.noteLostSession(in)
+	}
 	if most := far.Server().ReceiveMaximum; most < r.most {
 		r.most = most
 		_, _ = near.Close(ctx), far.Close(ctx) // nothing has passed
@@ -195,7 +207,8 @@ func (r *run) connected(ctx context.Context) error {
 		if syncs && r.newSession {
 			r.requestSync() // a broker drops the retained messages that exceed a new subscriber's queue
 		}
-		r.newSession = false
+		r.newSession, r.firstSession = false, false
+		defer func() { r.lastLink = time.Now() }()
 		r.state.now(Connected)
 		r.cfg.Log.Info("bridge: connected", "org", string(r.b.Org), "bridge", r.b.Name)
 		l.parts.Go(func() {

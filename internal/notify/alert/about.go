@@ -161,6 +161,8 @@ var rules = []About{
 		"Register the device, or change the topics of its type. The messages were still delivered."},
 	{"history.gap", Event, "The history may have a gap", Low, "",
 		"Import the readings of that period if the devices still have them. Send with QoS 1 to lose none in a crash."},
+	{"bridge.gap", Event, "A bridge may have missed messages", Low, "/bridges",
+		"Send the messages of that period again. Have the other broker keep its sessions, in Mosquitto with persistence true."},
 	{"route.gap", Event, "A route may have missed messages", Low, "/routes",
 		"Check that period at the destination. Send with QoS 1 to lose none in a crash."},
 	{"history.input", Event, "Readings could not be recorded as sent", Low, "/devices/types",

@@ -36,3 +36,27 @@ func TestBridgeReportsDiscardedMessages(t *testing.T) {
 	o.alertsSay(t, "bridge.dropped", "so far: 2", "exceeds what the server takes")
 	contains(t, o.command(t)("bridge", "list", "--org", o.id), "2 discarded")
 }
+
+func TestBridgeReportsALostSession(t *testing.T) {
+	t.Parallel()
+	s := start(t, "--config", allowLoopback(t))
+	far := roomyMosquitto(t, "")
+	losing := s.org(t, "plain")
+	losing.bridge(t, far, "site", nil, topics("in", "in/#", 1, "", ""))
+	losing.becomes(t, "site", "connected")
+	far.kill()
+	losing.becomes(t, "site", "waiting")
+
+	// A bridge that has never been connected has lost nothing.
+	fresh := s.org(t, "plain")
+	fresh.bridge(t, far, "site", nil, topics("in", "in/#", 1, "", ""))
+	fresh.becomes(t, "site", "waiting")
+	far.start()
+	fresh.becomes(t, "site", "connected")
+	losing.alertsSay(t, "bridge.gap", "of the outage from ")
+	keepmq := fresh.command(t)
+	keepmq("bridge", "disable", "site", "--org", fresh.id) // which raises what is due
+	if alerts := keepmq("alert", "list", "--json", "--org", fresh.id); strings.Contains(alerts, "bridge.gap") {
+		t.Errorf("a new bridge has an alert: %s", alerts)
+	}
+}
