@@ -3,6 +3,7 @@ package bridge
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -18,7 +19,7 @@ import (
 // altogether. So after each connect the bridge makes up for the retained messages that were missed:
 //
 //  1. It waits until its backlog has left, which may hold older values of the same topics.
-//  2. It sends the local retained messages that the other broker may lack.
+//  2. It sends the local retained messages that the other broker may lack, also because both sides have changed them; see crossings.
 //  3. It fetches the other broker's: with MQTT 5 by a sync, and with 3.1.1 by subscribing again.
 //
 // Mosquitto does the last two steps at once, so that a topic which goes both ways swaps its old and its new value.
@@ -36,12 +37,21 @@ const (
 
 // catchUp does those steps for a new link. compares says whether the last one is a sync.
 func (r *run) catchUp(ctx context.Context, l *link, compares bool) error {
-	// A new session here gets the retained messages by subscribing.
-	if len(l.out.routes) > 0 && retains(l.near) && retains(l.far) && l.near.Server().SessionPresent {
+	// A new session here gets the retained messages by subscribing. They may still cross the other broker's.
+	mayDiffer := l.near.Server().SessionPresent || r.b.GoesBothWays()
+	if len(l.out.routes) > 0 && retains(l.near) && retains(l.far) && mayDiffer {
 		if err := r.awaitBacklogs(ctx, l); err != nil {
 			return at(here, err)
 		}
 		r.resendOrWarn(ctx, l)
+	}
+	if ctx.Err() != nil || l.near.Err() != nil || l.far.Err() != nil {
+		return nil // the next link catches up
+	}
+	crossed := len(r.crossings.topics()) > 0
+	r.crossings.stop()
+	if crossed && l.synced {
+		r.requestSync() // the first one may have seen the swapped values
 	}
 	if compares {
 		r.catchUpWanted.Notify()
@@ -97,6 +107,9 @@ func (r *run) isComparing() bool {
 
 // isMissed reports whether the other broker may lack a local retained message that leaves with at most qos.
 func (r *run) isMissed(l *link, m *engine.Message, qos byte) bool {
+	if !l.near.Server().SessionPresent {
+		return false // subscribing has brought it
+	}
 	if m.From == r.b.Principal() {
 		return r.farLost && m.Received < l.began.UnixMilli() // it came from there, and has not come again
 	}
@@ -104,7 +117,10 @@ func (r *run) isMissed(l *link, m *engine.Message, qos byte) bool {
 }
 
 // missedTopics lists the local topics whose retained messages are to be sent again, in batches that a reader can fetch.
-func (r *run) missedTopics(ctx context.Context, l *link) (batches [][]string, err error) {
+// crossed is as crossings.topics returns it.
+func (r *run) missedTopics(ctx context.Context, l *link, crossed map[string]bool) (batches [][]string, err error) {
+	deleted := maps.Clone(crossed)
+	maps.DeleteFunc(deleted, func(_ string, isDeletion bool) bool { return !isDeletion })
 	size := 0
 	for i, current := range l.out.routes {
 		for m, err := range r.cfg.Retained(ctx, r.b.Org, current.filter) {
@@ -112,9 +128,11 @@ func (r *run) missedTopics(ctx context.Context, l *link) (batches [][]string, er
 				return nil, errUnreadable(err)
 			}
 			listed := slices.ContainsFunc(l.out.routes[:i], func(x route) bool { return x.filter.Match(m.Topic) })
-			if listed || !r.isMissed(l, m, current.qos) {
+			_, hasCrossed := crossed[m.Topic.String()]
+			if listed || !hasCrossed && !r.isMissed(l, m, current.qos) {
 				continue
 			}
+			delete(deleted, m.Topic.String())
 			size += len(m.Payload)
 			if len(batches) == 0 || len(batches[len(batches)-1]) == batchMessages || size > batchBytes {
 				batches, size = append(batches, nil), len(m.Payload)
@@ -122,7 +140,7 @@ func (r *run) missedTopics(ctx context.Context, l *link) (batches [][]string, er
 			batches[len(batches)-1] = append(batches[len(batches)-1], m.Topic.String())
 		}
 	}
-	return batches, nil
+	return slices.AppendSeq(batches, slices.Chunk(slices.Sorted(maps.Keys(deleted)), batchMessages)), nil
 }
 
 // errResendEnds is for a broker that disconnects a client which sends a message that it does not accept.
@@ -141,7 +159,7 @@ func (r *run) resendOrWarn(ctx context.Context, l *link) {
 			summary += " That broker disconnects when it gets them: check what the bridge's user may publish there."
 		}
 		r.told(ctx, r.cfg.Warn(ctx, r.b, summary))
-	default:
+	case l.near.Server().SessionPresent: // otherwise only crossed messages were sent
 		if r.resendFailed {
 			r.withdrawWarning(ctx)
 		}
@@ -151,7 +169,8 @@ func (r *run) resendOrWarn(ctx context.Context, l *link) {
 
 // resend sends the missed retained messages. It reads them over a second connection to this server, so that the bridge's rights apply.
 func (r *run) resend(ctx context.Context, l *link) error {
-	batches, err := r.missedTopics(ctx, l)
+	crossed := r.crossings.topics()
+	batches, err := r.missedTopics(ctx, l, crossed)
 	if err != nil || len(batches) == 0 {
 		return at(here, err)
 	}
@@ -169,7 +188,7 @@ func (r *run) resend(ctx context.Context, l *link) error {
 	}
 	defer func() { _ = conn.Close(ctx) }() // it has nothing to lose
 	for _, names := range batches {
-		if err := l.resendBatch(ctx, retainedReader{conn}, names); err != nil {
+		if err := l.resendBatch(ctx, retainedReader{conn}, names, crossed); err != nil {
 			return err
 		}
 	}
@@ -177,12 +196,18 @@ func (r *run) resend(ctx context.Context, l *link) error {
 }
 
 // resendBatch sends the present retained messages of some topics. The outgoing flow waits meanwhile, so a later change follows them.
-func (l *link) resendBatch(ctx context.Context, local retainedReader, names []string) error {
+// A topic without a message is deleted there if deleted has it.
+func (l *link) resendBatch(ctx context.Context, local retainedReader, names []string, deleted map[string]bool) error {
 	l.out.turn.Lock()
 	defer l.out.turn.Unlock()
 	found, err := local.fetch(ctx, names)
 	if err != nil {
 		return at(here, err)
+	}
+	for _, name := range names {
+		if _, ok := found[name]; !ok && deleted[name] {
+			found[name] = client.Message{Topic: name, QoS: 1, Retain: true}
+		}
 	}
 	results := make(chan error, len(found))
 	sent := 0

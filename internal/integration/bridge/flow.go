@@ -15,12 +15,13 @@ import (
 // A flow passes messages on in one direction over two connections, and answers back.
 type flow struct {
 	plan
-	from, to *client.Client
-	side     string // of to, for who reads of a refusal
-	count    func(*State)
-	state    *status
-	tracker  *tracker
-	end      context.CancelCauseFunc // of both connections
+	from, to  *client.Client
+	side      string // of to, for who reads of a refusal
+	count     func(*State)
+	state     *status
+	tracker   *tracker
+	crossings *crossings
+	end       context.CancelCauseFunc // of both connections
 
 	// subscribing is held while the bridge's own SUBSCRIBE uses a packet identifier of to.
 	subscribing sync.Mutex
@@ -62,6 +63,7 @@ func (f *flow) take(ctx context.Context, m client.Message) error {
 		})
 	}
 	isEcho := m.Retain && f.leaves && f.tracker.takeEcho(m)
+	source := m.Topic
 	outcome := looped
 	if !isEcho {
 		outcome = f.pass(&m)
@@ -75,6 +77,9 @@ func (f *flow) take(ctx context.Context, m client.Message) error {
 	}
 	f.flags.restore(&m)
 	f.announceBurst(&m)
+	if m.Retain {
+		f.crossings.note(source, &m, f.leaves)
+	}
 	if m.Retain && !f.leaves {
 		if err := f.tracker.noteIncoming(ctx, m.Topic); err != nil {
 			return err

@@ -24,6 +24,7 @@ type link struct {
 	roundTrip time.Duration // to the other broker, roughly
 	// replays says that subscribing there brings retained messages, and subscribesLast that catchUp does so, not open.
 	replays, subscribesLast bool
+	synced                  bool // it has begun with a sync
 }
 
 // open has messages pass in both directions. A flow runs before the side that it takes

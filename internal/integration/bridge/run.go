@@ -57,6 +57,7 @@ type run struct {
 	retired atomic.Bool // it was stopped because the bridge is paused or deleted
 
 	tracker    *tracker
+	crossings  *crossings
 	syncWanted background.Signal
 	newSession bool // the session at the other broker has had no sync yet
 
@@ -77,6 +78,7 @@ type run struct {
 func newRun(c Config, b applications.Bridge) *run {
 	r := &run{cfg: c, b: b, done: make(chan struct{}), retry: background.NewSignal(), most: window, tracker: newTracker(), syncWanted: background.NewSignal()}
 	r.catchUpWanted = background.NewSignal()
+	r.crossings = &crossings{}
 	r.state.dropped = background.NewSignal()
 	if b.MQTTVersion == applications.BridgeMQTT311 {
 		r.most = window311
@@ -98,7 +100,7 @@ func (r *run) takeOver(old *run) {
 	})
 	r.newSession = old.newSession || interrupted || bringsMore
 	r.farLost, r.overflowed, r.dropped = old.farLost, old.overflowed, old.dropped
-	r.lastLink = old.lastLink
+	r.lastLink, r.crossings = old.lastLink, old.crossings
 	r.firstSession = old.firstSession || r.b.Address != old.b.Address || r.b.Client != old.b.Client
 }
 
@@ -197,6 +199,10 @@ func (r *run) connected(ctx context.Context) error {
 		out: flow{plan: out, from: near, to: far, side: there, state: &r.state, end: end, count: func(s *State) { s.Out++ }},
 		in:  flow{plan: in, from: far, to: near, side: here, state: &r.state, end: end, count: func(s *State) { s.In++ }}}
 	l.in.tracker, l.out.tracker = r.tracker, r.tracker
+	l.in.crossings, l.out.crossings = r.crossings, r.crossings
+	if r.b.GoesBothWays() {
+		r.crossings.start()
+	}
 	l.began, l.roundTrip = began, time.Since(began)/dialRoundTrips
 	if err := r.prepare(both, l, keepsFlags); err != nil {
 		return at(here, err)
@@ -204,7 +210,8 @@ func (r *run) connected(ctx context.Context) error {
 	if err := l.open(both); err == nil {
 		syncs := len(in.routes) > 0 && retains(near) && far.Version() == mqtt.V5
 		compares := syncs && !r.newSession
-		if syncs && r.newSession {
+		l.synced = syncs && r.newSession
+		if l.synced {
 			r.requestSync() // a broker drops the retained messages that exceed a new subscriber's queue
 		}
 		r.newSession, r.firstSession = false, false

@@ -2,10 +2,12 @@ package clients
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/require"
+	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/client"
 )
 
@@ -58,5 +60,49 @@ func TestBridgeReportsALostSession(t *testing.T) {
 	keepmq("bridge", "disable", "site", "--org", fresh.id) // which raises what is due
 	if alerts := keepmq("alert", "list", "--json", "--org", fresh.id); strings.Contains(alerts, "bridge.gap") {
 		t.Errorf("a new bridge has an alert: %s", alerts)
+	}
+}
+
+// Retained messages that pass each other leave both brokers with the same value.
+func TestBridgeSettlesCrossedRetainedMessages(t *testing.T) {
+	t.Parallel()
+	s := start(t, "--config", allowLoopback(t))
+	for _, version := range []mqtt.Version{mqtt.V311, mqtt.V5} {
+		t.Run(version.String(), func(t *testing.T) {
+			t.Parallel()
+			o := s.org(t, "plain")
+			routes := []bridgedRoute{{"in", "in/#", 1}, {"out", "out/#", 1}, {"both", "both/#", 1}}
+			p := keepMQPair(t, o, bridgeKind{ours: true, version: version}, routes)
+			retain := func(end int, topic, payload string) {
+				p.ends[end].publish(client.Message{Topic: topic, Payload: []byte(payload), QoS: 1, Retain: true})
+			}
+			agree := func(want map[string]string) {
+				t.Helper()
+				p.settle()
+				require.EventuallyOK(t, timeout, "both brokers retain the same", func() error {
+					here, there := p.ends[dialling].retained(), p.ends[dialled].retained()
+					if !maps.Equal(here, there) || want != nil && !maps.Equal(here, want) {
+						return fmt.Errorf("here %v, there %v", here, there)
+					}
+					return nil
+				})
+			}
+			retain(dialling, "both/changed", "old here")
+			retain(dialled, "both/changed", "old there")
+			p.link()
+			agree(nil)
+
+			p.proxy.Hang()
+			retain(dialling, "both/changed", "here")
+			retain(dialled, "both/changed", "there")
+			retain(dialling, "both/deleted-there", "here")
+			retain(dialled, "both/deleted-there", "there")
+			retain(dialled, "both/deleted-there", "")
+			retain(dialling, "both/deleted-here", "")
+			retain(dialled, "both/deleted-here", "there")
+			retain(dialling, "both/only-here", "here")
+			p.reconnect()
+			agree(map[string]string{"both/changed": "there", "both/deleted-here": "there", "both/only-here": "here"})
+		})
 	}
 }
