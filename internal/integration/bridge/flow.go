@@ -31,6 +31,8 @@ type flow struct {
 	taken   atomic.Int64 // packets of the sender
 	settled atomic.Int64 // messages with QoS 1 or 2 that have left the sender's queue
 
+	unanswered unanswered
+
 	burst        atomic.Pointer[expectedBurst] // nil: no replay is about to begin
 	flags        *flagRestorer                 // nil: the sender keeps the retain flag
 	skipsReplays bool                          // the retain flag means a replay, which the receiver could not recognise
@@ -41,7 +43,7 @@ func (f *flow) run(ctx context.Context) error {
 	for {
 		m, err := f.from.Receive(ctx)
 		if err != nil {
-			return err
+			return at(f.senderSide(), err)
 		}
 		f.taken.Add(1)
 		f.turn.Lock()
@@ -51,6 +53,13 @@ func (f *flow) run(ctx context.Context) error {
 			return at(f.side, err)
 		}
 	}
+}
+
+func (f *flow) senderSide() string {
+	if f.leaves {
+		return here
+	}
+	return there
 }
 
 // take hands one packet of the sender on. The order keeps what is promised: the sender
@@ -96,6 +105,7 @@ func (f *flow) take(ctx context.Context, m client.Message) error {
 			f.done(qos, id)
 		}
 	} else {
+		f.unanswered.add(id, m.Topic)
 		err = f.send(func() error {
 			return f.to.Post(ctx, id, m.Dup, m, func(a client.Ack) { f.answered(qos, a) })
 		})
@@ -138,6 +148,7 @@ func (f *flow) answered(qos byte, a client.Ack) {
 
 // done acknowledges a message to its sender.
 func (f *flow) done(qos byte, id uint16) {
+	f.unanswered.remove(id)
 	switch qos {
 	case 1:
 		f.answer(mqtt.PUBACK, id)

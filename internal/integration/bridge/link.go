@@ -88,6 +88,15 @@ func (l *link) wait(ctx context.Context) {
 	l.parts.Wait()
 }
 
+// endedBy returns the error of a link that has ended with cause.
+func (l *link) endedBy(cause error) error {
+	ended := &linkError{err: cause}
+	if e, ok := errors.AsType[*sideError](cause); ok && e.side == there {
+		ended.oldest = l.out.unanswered.oldest()
+	}
+	return ended
+}
+
 // subscribe gives a session the subscriptions of p. Those of removed routes go last, so that
 // a topic that both an old and a new filter match is never without one.
 func subscribe(ctx context.Context, c *client.Client, p plan) error {

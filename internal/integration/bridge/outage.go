@@ -55,8 +55,8 @@ func (r *run) told(ctx context.Context, err error) bool {
 
 func (r *run) outageSummary(since time.Time, state State) string {
 	summary := fmt.Sprintf("It has been down since %s.", since.UTC().Format("2006-01-02 15:04:05 UTC"))
-	if state.Error != "" {
-		summary += fmt.Sprintf(" Last error: %s.", safetext.Chars(state.Error, 160))
+	if state.cause != "" {
+		summary += fmt.Sprintf(" Last error: %s.", safetext.Chars(state.cause, 160))
 	}
 	return fmt.Sprintf("%s See: keepmq bridge show %s --org %s", summary, r.b.Name, r.b.Org)
 }

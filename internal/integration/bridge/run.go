@@ -230,7 +230,7 @@ func (r *run) connected(ctx context.Context) error {
 	if time.Since(began) > shortLink {
 		r.shortResends = 0
 	}
-	return context.Cause(both)
+	return l.endedBy(context.Cause(both))
 }
 
 // prepare sets how a link treats the other broker's retained messages. keepsFlags is as far has returned it.

@@ -37,6 +37,8 @@ type State struct {
 	Refusal string
 	// Retained is the latest comparison, or nil. It is replaced, never changed.
 	Retained *Comparison
+
+	cause string // Error without a topic, for alerts, which more people read than bridges
 }
 
 // status is the State of one bridge.
@@ -74,10 +76,14 @@ func (s *status) now(what string) {
 }
 
 func (s *status) failed(err error) {
-	text := explain(err)
+	cause := explain(err)
+	text := cause
+	if ended, ok := errors.AsType[*linkError](err); ok && ended.oldest != "" {
+		text += "; the oldest message that it had not acknowledged is on " + safetext.Printable(ended.oldest, maxQuoted)
+	}
 	s.change(func(x *State) {
 		x.Status, x.Since = Waiting, time.Now().UTC()
-		x.Error, x.Failed = text, x.Since
+		x.Error, x.cause, x.Failed = text, cause, x.Since
 	})
 }
 
@@ -89,6 +95,17 @@ type sideError struct {
 
 func (e *sideError) Error() string { return e.side + ": " + e.err.Error() }
 func (e *sideError) Unwrap() error { return e.err }
+
+// A linkError ends a link, so both sides had accepted the bridge's connections.
+type linkError struct {
+	err error
+	// oldest is the topic of the first message that the other broker had not answered when its connection ended.
+	// With MQTT 3.1.1, closing the connection is a broker's only way to refuse a message.
+	oldest string
+}
+
+func (e *linkError) Error() string { return e.err.Error() }
+func (e *linkError) Unwrap() error { return e.err }
 
 func at(side string, err error) error {
 	if err == nil {
@@ -128,6 +145,8 @@ func explain(err error) string {
 		return side + "nothing listens there"
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &timeout) && timeout.Timeout():
 		return side + "there is no answer"
+	case errors.As(err, new(*linkError)):
+		return side + "it accepted the connection, which then ended"
 	}
 	return side + "the connection ended, or does not speak MQTT over TLS"
 }

@@ -106,3 +106,20 @@ func TestBridgeSettlesCrossedRetainedMessages(t *testing.T) {
 		})
 	}
 }
+
+// A broker with MQTT 3.1.1 refuses a message by disconnecting: https://github.com/eclipse-mosquitto/mosquitto/issues/1312
+func TestBridgeNamesTheMessageThatEndsItsConnection(t *testing.T) {
+	t.Parallel()
+	o := start(t, "--config", allowLoopback(t)).org(t, "plain")
+	far := roomyMosquitto(t, "retain_available false\n")
+	here := newBridgeEnd(t, "KeepMQ", o.mqttAddress(), o.TLS(), o.user(t, "tester"))
+	o.bridge(t, far, "site", map[string]any{"mqtt_version": "3.1.1"}, topics("out", "out/#", 1, "", ""))
+	o.becomes(t, "site", "connected")
+	here.publish(client.Message{Topic: "out/fine", QoS: 1}, client.Message{Topic: "out/retained", Payload: []byte("x"), QoS: 1, Retain: true})
+	require.EventuallyOK(t, timeout, "the error names the topic", func() error {
+		if text := o.state(t, "site").State.Error; !strings.HasSuffix(text, " on out/retained") || strings.Contains(text, "TLS") {
+			return fmt.Errorf("the error is %q", text)
+		}
+		return nil
+	})
+}
