@@ -158,18 +158,32 @@ func TestPostgresReadings(t *testing.T) {
 	db.own(`CREATE SCHEMA "Plant"`)
 	db.config.Options.Layout, db.config.Options.Table = destination.Readings, "Plant.select"
 	long := strings.Repeat("c", 100) // as a column's name it would be cut
-	db.deliver(map[int]string{1: "no readings", 2: "0x00"},
+	db.deliver(map[int]string{1: "no readings", 2: "UTF8"},
 		withReadings(1,
 			reading.Value{Channel: "a", Number: 0.1, Time: 1_700_000_000_123, Nanos: 456_789},
 			reading.Value{Channel: "b", Text: reading.EmptyText},
 			reading.Value{Channel: long, Number: 1 << 53, Residue: 1},
 			reading.Value{Channel: "d", Number: math.Inf(-1)}),
 		withReadings(2),
-		withReadings(3, reading.Value{Channel: "good", Number: 1}, reading.Value{Channel: "bad", Text: "\x00"}))
+		withReadings(3, reading.Value{Channel: "good", Number: 1}, reading.Value{Channel: "bad", Text: "a\xff"}))
 	db.wantColumn(`SELECT concat_ws('|', id, channel, value, text, digits) FROM "Plant"."select" ORDER BY channel`,
 		"m1|a|0.1", "m1|b|", "m1|"+long+"|9.007199254740992e+15|9007199254740993", "m1|d|-Infinity")
 	db.wantColumn(`SELECT concat(extract(epoch FROM time), nanos) FROM "Plant"."select" WHERE channel = 'a'`, "1700000000.123456789")
 	db.wantColumn(`SELECT last_offset::text FROM "Plant".keepmq_routes`, "3")
+}
+
+// PostgreSQL has no NUL in texts, which devices pad with it: https://github.com/influxdata/telegraf/issues/12983
+func TestPostgresReadingsWithNUL(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
+	t.Parallel()
+	db := newDatabase(t)
+	db.config.Options.Layout = destination.Readings
+	db.deliver(map[int]string{}, withReadings(1,
+		reading.Value{Channel: "a", Text: "AP-1\x00\x00"},
+		reading.Value{Channel: "b", Text: "x\x00y"},
+		reading.Value{Channel: "c", Text: "\x00"},
+		reading.Value{Channel: "d", Number: 21}))
+	db.wantColumn(`SELECT concat_ws('|', channel, value, text) FROM readings ORDER BY channel`, "a|AP-1", "b|x\uFFFDy", "c|", "d|21")
 }
 
 func TestPostgresUsersTable(t *testing.T) {

@@ -103,8 +103,24 @@ func (c column) as(t baseType) column {
 			}
 			return hex.AppendEncode(append(b, `\x`...), value)
 		}
+	case c.name == "text" || c.name == "channel":
+		text := c.value
+		c.value = func(b []byte, r *row) []byte { return withoutNUL(text(b, r)) }
 	}
 	return c
+}
+
+// withoutNUL makes a text storable, since one NUL would reject all readings of its message.
+// It removes those that pad the end, and replaces others with U+FFFD. It keeps nil, which is NULL.
+func withoutNUL(text []byte) []byte {
+	if bytes.IndexByte(text, 0) < 0 {
+		return text
+	}
+	text = bytes.ReplaceAll(bytes.TrimRight(text, "\x00"), []byte{0}, []byte("\uFFFD"))
+	if text == nil {
+		return []byte{}
+	}
+	return text
 }
 
 // rowUUID appends a name-based UUID of version 8 (RFC 9562). It is the same in every attempt,
