@@ -594,7 +594,8 @@ type BridgeState struct {
 	Refusal  string             `json:"refusal,omitzero"`  // Why the last one was rejected.
 	Retained RetainedComparison `json:"retained,omitzero"` // The latest comparison of retained messages.
 	Since    time.Time          `json:"since,omitzero"`
-	Status   string             `json:"status"` // waiting: it could not connect, and tries again. What is sent meanwhile is kept.
+	Status   string             `json:"status"`           // waiting: it could not connect, and tries again. What is sent meanwhile is kept.
+	Waiting  int64              `json:"waiting,omitzero"` // Messages that wait here for the other broker. Lists leave it out.
 }
 
 // BrokerStat is as the API has it.

@@ -18,7 +18,7 @@ func bridgeCommand(e *env) *cobra.Command {
 		setCommand(e, "disable NAME", "Pause a bridge; messages queue on both sides", op.UpdateBridge, &off, e.printBridge),
 		setCommand(e, "enable NAME", "Resume a bridge", op.UpdateBridge, &on, e.printBridge),
 		showCommand(e, "show NAME", "Show a bridge", op.GetBridge, e.printBridge),
-		alias("remove", deleteCommand(e, "delete NAME", "Delete a bridge and its queued messages", op.DeleteBridge, "bridge")))
+		alias("remove", bridgeDelete(e)))
 }
 
 func bridgeRouteText(r client.BridgeRoute) string {
@@ -64,6 +64,9 @@ func (e *env) printBridge(b client.Bridge) error {
 		"State", b.State.Status, "Last error", failure(b), "In", itoa(b.State.In), "Out", itoa(b.State.Out)}
 	if b.MqttVersion != "" {
 		pairs = append(pairs, "MQTT version", b.MqttVersion)
+	}
+	if b.State.Waiting > 0 {
+		pairs = append(pairs, "Waiting here", itoa(b.State.Waiting))
 	}
 	if b.State.Lost > 0 {
 		pairs = append(pairs, "Refused for good", fmt.Sprintf("%d; last: %s", b.State.Lost, b.State.Refusal))

@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -63,8 +65,9 @@ func bridgeSet(e *env) *cobra.Command {
 	c.Long = "What you leave out stays, and --topic replaces all topics. The bridge reconnects, and has your rights from now on."
 	x.add(c)
 	c.Flags().StringVar(&x.Address, "address", "", "the other broker, as HOST:PORT")
+	yes := yesFlag(c)
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
-		_, err := r.api().GetBridge(ctx, r.org, a[0])
+		before, err := r.api().GetBridge(ctx, r.org, a[0])
 		in, err := reread[client.BridgeChange](e, err)
 		if err != nil {
 			return err
@@ -84,6 +87,52 @@ func bridgeSet(e *env) *cobra.Command {
 		takeIf(given("private-key"), &in.PrivateKey, &x.PrivateKey)
 		takeIf(given("username"), &in.Username, x.Username)
 		takeIf(given("username") || x.stdin, &in.Password, &x.Password)
+		if err := e.confirmBridgeTopics(before, in.Routes, *yes); err != nil {
+			return err
+		}
 		return answerOf(r.api().PutBridge(ctx, r.org, a[0], in)).print(e, e.printBridge)
+	})
+}
+
+// confirmBridgeTopics warns of new topics that may not cover a bridge's waiting messages. At a terminal it also asks.
+func (e *env) confirmBridgeTopics(b client.Bridge, routes []client.BridgeRoute, yes bool) error {
+	if b.State.Waiting == 0 {
+		return nil
+	}
+	var removed []string
+	for _, old := range b.Routes {
+		filter := old.Local + old.Filter
+		stays := slices.ContainsFunc(routes, func(r client.BridgeRoute) bool { return r.Direction != "in" && r.Local+r.Filter == filter })
+		if old.Direction != "in" && !stays {
+			removed = append(removed, filter)
+		}
+	}
+	if len(removed) == 0 {
+		return nil
+	}
+	e.note("--topic replaces all topics, so this removes %s. Of the messages that wait (%d), those that no new topic covers are discarded.",
+		strings.Join(removed, ", "), b.State.Waiting)
+	if !e.asks(yes) {
+		return nil
+	}
+	return e.agreed("Change bridge "+b.Name+"?", "nothing was changed")
+}
+
+func bridgeDelete(e *env) *cobra.Command {
+	c := newCommand("delete NAME", "Delete a bridge and its queued messages", args(1, 1))
+	yes := yesFlag(c)
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		b, _ := r.api().GetBridge(ctx, r.org, a[0]) // deleting needs no right to read, and reports a wrong name itself
+		lost := ""
+		if b.State.Waiting > 0 {
+			lost = fmt.Sprintf(" with its undelivered messages (%d waiting)", b.State.Waiting)
+		}
+		if err := e.sure(*yes, "bridge "+a[0]+lost); err != nil {
+			return err
+		}
+		if err := r.api().DeleteBridge(ctx, r.org, a[0]); err != nil {
+			return err
+		}
+		return e.done("Deleted bridge %s%s.", a[0], lost)
 	})
 }

@@ -119,6 +119,12 @@ func (s *Service) State(b applications.Bridge) State {
 	return state
 }
 
+// Waiting counts the messages that wait here for the other broker.
+func (s *Service) Waiting(ctx context.Context, b applications.Bridge) (int64, error) {
+	stats, err := s.cfg.Stats(ctx, b.Principal())
+	return stats.Queued, err
+}
+
 // look has the bridges of org looked at.
 func (s *Service) look(org auth.OrgID) {
 	s.mu.Lock()

@@ -79,6 +79,7 @@ type BridgeState struct {
 	Out     uint64     `json:"out" doc:"Messages that the other broker accepted."`
 	Lost    uint64     `json:"lost" doc:"Messages that either side permanently rejected."`
 	Refusal string     `json:"refusal,omitempty" doc:"Why the last one was rejected."`
+	Waiting int64      `json:"waiting,omitempty" doc:"Messages that wait here for the other broker. Lists leave it out."`
 
 	Retained *RetainedComparison `json:"retained,omitempty" doc:"The latest comparison of retained messages."`
 }
@@ -91,7 +92,7 @@ func (s *server) bridge(b applications.Bridge) Bridge {
 		x.Routes = append(x.Routes, BridgeRoute{r.Direction, r.Filter, int(r.QoS), r.Local, r.Remote})
 	}
 	is := s.Bridges.State(b)
-	x.State = BridgeState{is.Status, optional(is.Since), is.Error, optional(is.Failed), is.In, is.Out, is.Lost, is.Refusal, comparisonOf(is.Retained)}
+	x.State = BridgeState{is.Status, optional(is.Since), is.Error, optional(is.Failed), is.In, is.Out, is.Lost, is.Refusal, 0, comparisonOf(is.Retained)}
 	return x
 }
 
@@ -115,7 +116,11 @@ func (s *server) createBridge(ctx context.Context, actor iam.Actor, in *inOrgBod
 
 func (s *server) getBridge(ctx context.Context, actor iam.Actor, in *InBridge) (*body[Bridge], error) {
 	b, err := s.registry.Applications.Bridge(ctx, actor, in.org(), in.Name)
-	return reply(b, err, s.bridge)
+	return reply(b, err, func(b applications.Bridge) Bridge {
+		x := s.bridge(b)
+		x.State.Waiting, _ = s.Bridges.Waiting(ctx, b) // the settings are of use while the queue cannot be read
+		return x
+	})
 }
 
 func (s *server) updateBridge(ctx context.Context, actor iam.Actor, in *struct {

@@ -123,3 +123,21 @@ func TestBridgeNamesTheMessageThatEndsItsConnection(t *testing.T) {
 		return nil
 	})
 }
+
+func TestBridgeCountsItsBacklogBeforeDiscardingIt(t *testing.T) {
+	t.Parallel()
+	o := start(t, "--config", allowLoopback(t)).org(t, "plain")
+	far := roomyMosquitto(t, "")
+	here := newBridgeEnd(t, "KeepMQ", o.mqttAddress(), o.TLS(), o.user(t, "tester"))
+	o.bridge(t, far, "site", nil, topics("out", "a/#", 1, "", ""))
+	o.becomes(t, "site", "connected")
+	far.kill()
+	o.becomes(t, "site", "waiting")
+	m := client.Message{Topic: "a/1", QoS: 1}
+	here.publish(m, m, m)
+	keepmq := o.command(t)
+	keepmq("bridge", "disable", "site", "--org", o.id)
+	contains(t, keepmq("bridge", "show", "site", "--org", o.id), "Waiting here")
+	contains(t, keepmq("bridge", "set", "site", "--topic", "b/# out 1", "--org", o.id), "removes a/#", "that wait (3)")
+	contains(t, keepmq("bridge", "delete", "site", "--yes", "--org", o.id), "(3 waiting)")
+}
