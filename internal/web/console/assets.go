@@ -10,12 +10,13 @@ import (
 	"sync"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/services"
 )
 
 // Assets serves the console's scripts, styles and images, which need no store, and passes
 // every other request to next.
 func Assets(next http.Handler) (http.Handler, error) {
-	s, err := newServer(Config{})
+	s, err := newServer(Config{Services: new(services.Set)})
 	if err != nil {
 		return nil, err
 	}
