@@ -46,7 +46,7 @@ func (r *run) catchUp(ctx context.Context, l *link, compares bool) error {
 		r.resendOrWarn(ctx, l)
 	}
 	if ctx.Err() != nil || l.near.Err() != nil || l.far.Err() != nil {
-		return nil // the next link catches up
+		return nil //nolint:nilerr // the link has ended for a reason of its own, and the next one catches up
 	}
 	crossed := len(r.crossings.topics()) > 0
 	r.crossings.stop()
