@@ -2,6 +2,9 @@ package alarm
 
 import (
 	"context"
+	"encoding/binary"
+	"hash/crc32"
+	"math"
 	"slices"
 	"strings"
 
@@ -35,6 +38,41 @@ func (r *running) ignoresTexts(source string, w *watch) bool {
 func (w *watch) showsLife(event []tsdb.Reading) bool {
 	isFirst := !w.firing && w.heard == w.judged
 	return isFirst || slices.ContainsFunc(event, func(x tsdb.Reading) bool { return !isPlaceholder(x) })
+}
+
+// isCachedRepeat reports whether x only repeats the last reading before a silence, with its old time, as a hub does when it restarts.
+// A device whose clock has stopped sends such readings too, but keeps doing so. Repeats therefore end a silence once they have
+// gone on for the rule's time. With a rule of 10 minutes, repeats at 12:00 and 12:01 do not; repeats at 12:00, 12:05 and 12:10 do.
+func (w *watch) isCachedRepeat(r *Rule, x tsdb.Reading) bool {
+	isRepeat := w.firing && w.hasBase && w.base == checksumOf(x) && !x.Arrival
+	if !isRepeat {
+		return false
+	}
+	pause := max(x.Arrived-w.heard, 0)
+	w.heard += pause
+	w.pendingFor += pause
+	if pause >= r.Silent.Milliseconds() {
+		w.pendingFor = 0
+	}
+	return w.pendingFor < r.Silent.Milliseconds()
+}
+
+// noteSignOfLife remembers a reading that counts for a rule for silence, so that its repeats are known.
+// If the reading was old when it came, old times are usual for this source, and its repeats count at once.
+func (w *watch) noteSignOfLife(r *Rule, x tsdb.Reading) {
+	w.base = checksumOf(x)
+	w.hasBase = x.Arrived-x.Time < r.Silent.Milliseconds()
+	w.pendingFor = 0
+}
+
+// checksumOf covers the time and the value of a reading. It is the same on every node.
+func checksumOf(x tsdb.Reading) float64 {
+	b := make([]byte, 0, 64)
+	b = binary.BigEndian.AppendUint64(b, uint64(x.Time))
+	b = binary.BigEndian.AppendUint32(b, uint32(x.Nanos))
+	b = binary.BigEndian.AppendUint64(b, math.Float64bits(x.Value))
+	b = append(b, x.Text...)
+	return float64(crc32.ChecksumIEEE(b))
 }
 
 // isPlaceholder reports whether a reading is a word with which hubs such as Home Assistant say that they have no value.

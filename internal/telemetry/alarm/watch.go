@@ -26,10 +26,10 @@ type watch struct {
 
 	// A violation is pending while it waits for the rule's delay.
 	pendingSince int64 // by the server's clock; 0: nothing is pending
-	pendingFor   int64 // by the readings' times
+	pendingFor   int64 // by the readings' times; in a silence, for how long repeats have come
 	checkpointed bool  // pendingSince is stored
 
-	base      float64 // the value that the next rate is measured from
+	base      float64 // the value that the next rate is measured from; for silence, a checksum of the last reading
 	hasBase   bool
 	sinceBase int64
 }
@@ -79,7 +79,7 @@ func firingWatch() watch {
 
 // observe judges readings that arrived together.
 func (w *watch) observe(r *Rule, event []tsdb.Reading, c *coverage) (all []transition) {
-	if r.Silent != 0 && !w.showsLife(event) {
+	if r.Silent != 0 && (!w.showsLife(event) || w.isCachedRepeat(r, event[len(event)-1])) {
 		return nil
 	}
 	arrived := event[0].Arrived
@@ -87,6 +87,7 @@ func (w *watch) observe(r *Rule, event []tsdb.Reading, c *coverage) (all []trans
 	w.heard = max(w.heard, arrived)
 	if r.Silent != 0 {
 		w.last = event[len(event)-1]
+		w.noteSignOfLife(r, w.last)
 		if w.firing && arrived > w.judged {
 			all = append(all, w.set(false))
 		}

@@ -279,3 +279,39 @@ func TestCoverage(t *testing.T) {
 		t.Errorf("unheard = %d", got)
 	}
 }
+
+// A hub repeats its cached states when it restarts: https://github.com/Koenkk/zigbee2mqtt/issues/12018
+func TestCachedRepeatEndsNoSilence(t *testing.T) {
+	r := &Rule{Silent: 10 * time.Second}
+	for name, c := range map[string]struct {
+		next []event
+		want string
+	}{
+		"a hub's restart":       {[]event{at(30, 1, 50), at(31, 1, 50)}, ".."},
+		"a restart every night": {[]event{at(30, 1, 50), at(130, 1, 50), at(230, 1, 50)}, "..."},
+		"a stopped clock":       {[]event{at(30, 1, 50), at(35, 1, 50), at(40, 1, 50)}, "..-"},
+		"another value":         {[]event{at(30, 1, 50), at(31, 1, 49)}, ".-"},
+		"a later reading":       {[]event{at(30, 30, 50)}, "-"},
+		"one with no time":      {[]event{untimed(30, 50)}, "-"},
+	} {
+		var w watch
+		w.observe(r, at(1, 1, 50), &coverage{})
+		w.observe(r, at(8, 1, 50), &coverage{})
+		if _, raised := w.tick(r, epoch+7_000); raised {
+			t.Fatal("a repeat before the silence is no sign of life")
+		}
+		if _, raised := w.tick(r, epoch+10_000); !raised {
+			t.Fatal("the silence has raised no alarm")
+		}
+		got := ""
+		for _, next := range c.next {
+			var packed packedWatch
+			packed.pack(&w)
+			w = packed.unpack()
+			got += cmp.Or(signs(w.observe(r, next, &coverage{})), ".")
+		}
+		if got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
