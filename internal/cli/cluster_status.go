@@ -65,10 +65,10 @@ func (x *clusterCommands) printNodes(s health.Cluster) error {
 		if n.Bytes == 0 && len(n.Groups) > 0 { // an earlier release reports neither
 			stored, cpu = "-", "-"
 		}
-		rows = append(rows, []string{id, n.Address, n.State, cmp.Or(n.Release, "-"), cmp.Or(n.Role, health.RoleStore), cmp.Or(n.Zone, "-"),
-			fmt.Sprint(len(n.Groups)), numberList(n.Leads), clients, cpu, stored, free, cmp.Or(n.Version, "-")})
+		rows = append(rows, []string{id, n.Address, n.State, cmp.Or(n.Version, "-"), cmp.Or(n.Role, health.RoleStore), cmp.Or(n.Zone, "-"),
+			fmt.Sprint(len(n.Groups)), numberList(n.Leads), clients, cpu, stored, free, cmp.Or(n.Release, "-")})
 	}
-	return x.table([]string{"NODE", "ADDRESS", "STATE", "RELEASE", "ROLE", "ZONE", "GROUPS", "LEADS", "CLIENTS", "CPU", "STORED", "FREE DISK", "VERSION"}, rows)
+	return x.table([]string{"NODE", "ADDRESS", "STATE", "VERSION", "ROLE", "ZONE", "GROUPS", "LEADS", "CLIENTS", "CPU", "STORED", "FREE DISK", "RELEASE"}, rows)
 }
 
 func (x *clusterCommands) printGroups(s health.Cluster) error {

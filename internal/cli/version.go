@@ -18,7 +18,7 @@ func versionCommand(e *env) *cobra.Command {
 					release.Number(), version(), runtime.Version(), runtime.GOOS+"/"+runtime.GOARCH)
 				return err
 			}
-			_, err := fmt.Fprintf(e.out, "keepmq %s (%s, %s, %s/%s)\n", release.Number(), version(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+			_, err := fmt.Fprintf(e.out, "keepmq %s (%s, %s/%s) release %s\n", version(), runtime.Version(), runtime.GOOS, runtime.GOARCH, release.Number())
 			return err
 		},
 	}
