@@ -222,7 +222,14 @@ func (d *device) certificate(ctx context.Context, key *ecdsa.PrivateKey, c Confi
 	}
 	c.Log.Info("enrolling", "server", d.settings.Server)
 	d.spentToken = token
-	return enrol(ctx, d.home, d.server, key, token, d.settings.Client)
+	return d.enrolKey(ctx, keyFile, token)
+}
+
+// enrolKey gets a certificate for the key in the file name.
+func (d *device) enrolKey(ctx context.Context, name string, token secret.String) (*tls.Certificate, error) {
+	return withGoodKey(d.home, name, func(key *ecdsa.PrivateKey) (*tls.Certificate, error) {
+		return enrol(ctx, d.home, d.server, key, token, d.settings.Client)
+	})
 }
 
 // run joins the sampler, the station, the uplink and the renewer until ctx ends.

@@ -42,6 +42,8 @@ type testAuthority struct {
 	late    bool   // renew certificates that have ended, too
 	old     bool   // ignore which device a request expects
 
+	leaked *ecdsa.PublicKey // was revoked as compromised
+
 	successors map[string][]crypto.PublicKey // by serial number: for which keys a certificate was renewed
 }
 
@@ -123,6 +125,10 @@ func (a *testAuthority) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	if a.fail != 0 {
 		refuse(a.fail, "not now")
+		return
+	}
+	if a.leaked != nil && a.leaked.Equal(csr.PublicKey) {
+		refuse(403, "this key was revoked as compromised; make a new key on the device, and request a certificate for that one")
 		return
 	}
 	switch r.URL.Path {

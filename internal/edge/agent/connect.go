@@ -133,11 +133,7 @@ func (d *device) enrolAgain(ctx context.Context, expired bool) (enrolled bool, e
 	}
 	d.replacing.Lock()
 	defer d.replacing.Unlock()
-	key, err := nextKey(d.home) // the present one may have been stolen
-	if err != nil {
-		return false, err
-	}
-	cert, err := enrol(ctx, d.home, d.server, key, token, d.settings.Client)
+	cert, err := d.enrolKey(ctx, nextKeyFile, token) // the present key may have been stolen
 	if err != nil {
 		if errors.Is(err, errOtherDevice) {
 			d.wrongToken, d.whyWrong = token, err

@@ -21,6 +21,25 @@ type issued struct {
 // errOtherDevice marks a token that works, but not for this folder.
 var errOtherDevice = errors.New("one folder serves one device")
 
+// withGoodKey calls ask with the key in the file name. If the server refuses that key as compromised,
+// it replaces the key and asks once more. The server's refusal does not spend a token.
+func withGoodKey(f disk, name string, ask func(*ecdsa.PrivateKey) (*tls.Certificate, error)) (*tls.Certificate, error) {
+	key, err := keyIn(f, name)
+	if err != nil {
+		return nil, err
+	}
+	cert, err := ask(key)
+	var refused *refusal
+	if !errors.As(err, &refused) || !strings.Contains(refused.detail, "revoked as compromised") {
+		return cert, err
+	}
+	key, err = makeKey(f, name)
+	if err != nil {
+		return nil, err
+	}
+	return ask(key)
+}
+
 // enrol gets the device's first certificate for a one-time token, and keeps
 // it. The key is durable before the server hears of it, and the server binds
 // the token to the key: after a crash on any line, enrolling again with the
@@ -69,10 +88,10 @@ func enrol(ctx context.Context, f disk, s *server, key *ecdsa.PrivateKey, token 
 // certificate before the key replaces the present one: after a crash on any line
 // the device has a certificate with its key, and asks again for the same one.
 func renew(ctx context.Context, f disk, s *server, old *tls.Certificate) (*tls.Certificate, error) {
-	key, err := nextKey(f)
-	if err != nil {
-		return nil, err
-	}
+	return withGoodKey(f, nextKeyFile, func(key *ecdsa.PrivateKey) (*tls.Certificate, error) { return renewFor(ctx, f, s, old, key) })
+}
+
+func renewFor(ctx context.Context, f disk, s *server, old *tls.Certificate, key *ecdsa.PrivateKey) (*tls.Certificate, error) {
 	csr, err := request(key, "")
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 )
 
@@ -90,6 +92,42 @@ func TestEnrolAgain(t *testing.T) {
 	}
 	_, err := enrolIn(t, testFolder(t, t.TempDir()), a.server(), "good")
 	wantProblem(t, err, "already used with another key", "keepmq device enrol")
+}
+
+func TestCompromisedKeyIsReplaced(t *testing.T) {
+	a, ctx := newAuthority(t), t.Context()
+	d := &device{home: testFolder(t, t.TempDir()), server: a.server()}
+	leak := func(name string) *ecdsa.PrivateKey {
+		key := require.Value(keyIn(d.home, name))
+		a.set(func() { a.leaked = &key.PublicKey })
+		return key
+	}
+	kept := func() *tls.Certificate {
+		t.Helper()
+		cert := require.Value(loadCertificate(d.home, require.Value(openKey(d.home))))
+		if cert == nil || a.leaked.Equal(cert.Leaf.PublicKey) {
+			t.Fatal("there is no certificate for a new key")
+		}
+		return cert
+	}
+
+	// The owner has removed the revoked certificate, and left its key.
+	c := Config{Log: slog.New(slog.DiscardHandler), Token: func() (secret.String, error) { return secret.New("good"), nil }}
+	require.Value(d.certificate(ctx, leak(keyFile), c))
+	first := kept()
+
+	// The next key has a revoked certificate if the answer to a renewal was lost.
+	leak(nextKeyFile)
+	require.Value(renew(ctx, d.home, d.server, first))
+	kept()
+
+	leak(nextKeyFile)
+	a.set(func() { a.tokens["spare"] = nil })
+	d.spareToken = func(bool) (secret.String, error) { return secret.New("spare"), nil }
+	if !require.Value(d.enrolAgain(ctx, false)) {
+		t.Fatal("the device did not enrol again")
+	}
+	kept()
 }
 
 func TestTokenInAnotherDevicesFolder(t *testing.T) {

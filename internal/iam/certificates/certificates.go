@@ -89,6 +89,9 @@ func MayRenew(ctx context.Context, r *Service, p auth.Principal, old Shown, want
 	if err := r.noteOtherEnrolment(ctx, p, old.Serial); err != nil {
 		return Descent{}, err
 	}
+	if err := CheckKeyNotLeaked(iam.ForOrg(ctx, p.Org), r.core.DB, p.Org, wanted); err != nil {
+		return Descent{}, err
+	}
 	at, err := r.next(ctx, p, old.Serial, old.Key, wanted)
 	if err != nil || !late {
 		return at, err

@@ -18,7 +18,7 @@ var Resources = []resource.Resource{{
 	Opens:   []resource.Opening{{Kind: "device", Actions: "certificate.issue certificate.register", Containment: resource.OwnSteps}},
 	Tables: resource.Tables{
 		Device: "certificate_recovery device_certificate outside_certificate registered_certificate",
-		Org:    "outside_revocation recovery_policy",
+		Org:    "leaked_key outside_revocation recovery_policy",
 	},
 	Export: []resource.Part{
 		{Name: "device-certificates", Parent: "devices", Path: "/devices/{type}/{id}/certificates",

@@ -215,6 +215,9 @@ func (r *Service) Revoke(ctx context.Context, a iam.Actor, v Revocation) (Hit, e
 		if v.Key != "" {
 			e.Detail["key"] = v.Key
 		}
+		if err := reviewLeakedKeys(ctx, tx, v, hit.Certificates, &e); err != nil {
+			return e, err
+		}
 		if !plan.asksIssuer {
 			return e, nil
 		}

@@ -283,7 +283,11 @@ func (r *Service) bindVoucher(ctx context.Context, k VoucherKey, name records.De
 			d, err = bindEnrolment(ctx, tx, v, key[:], &e)
 		}
 		e.By, e.Org, e.Target = d.Principal(), d.Org, d.Type+":"+d.ID
-		return e, err
+		if err != nil {
+			return e, err
+		}
+		// A refusal undoes the binding, so the token stays good for a new key.
+		return e, certificates.CheckKeyNotLeaked(ctx, tx, v.Org, certificates.KeyOf(csr.RawSubjectPublicKeyInfo))
 	})
 	return d, err
 }

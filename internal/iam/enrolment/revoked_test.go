@@ -45,9 +45,9 @@ func TestRevocationEndsAUsedToken(t *testing.T) {
 		for _, isBatch := range []bool{true, false} {
 			t.Run(fmt.Sprint(name, " batch=", isBatch), func(t *testing.T) {
 				org, _ := w.Simple(t)
-				csr := iamtest.NewCSR(t)
+				csrs := map[string][]byte{"a": iamtest.NewCSR(t), "b": iamtest.NewCSR(t), "c": iamtest.NewCSR(t)}
 				enrol := func(token secret.String, id string) ([]*x509.Certificate, error) {
-					return w.Enrolment.Enrol(ctx, token, records.DeviceName{Type: "t", ID: id}, csr, "")
+					return w.Enrolment.Enrol(ctx, token, records.DeviceName{Type: "t", ID: id}, csrs[id], "")
 				}
 				_, batch := w.NewBatch(t, enrolment.Batch{Org: org, Types: []string{"t"}, Most: 3})
 				token := batch
@@ -67,6 +67,7 @@ func TestRevocationEndsAUsedToken(t *testing.T) {
 					t.Errorf("another device asks again: %v", err)
 				}
 				require.Value(enrol(batch, "c"))
+				csrs["a"] = iamtest.NewCSR(t)
 				require.Value(enrol(unused, "a"))
 			})
 		}

@@ -1,0 +1,134 @@
+package certificates
+
+import (
+	"context"
+	"database/sql"
+	"encoding/hex"
+	"errors"
+	"fmt"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/warning"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// A device often keeps its key file when it enrols again. If the key has leaked, a new certificate would let the thief back in.
+// So a revocation of one device or certificate for key-compromise blocks the keys within the organisation.
+// A revocation of a type, an authority or everything blocks none, because there the leaked key is usually a CA's.
+//
+// Some devices cannot change their key, and a suspicion can be wrong. The owner lifts the block by repeating the revocation with
+// the reason unspecified. No other reason does that, because replacing a device or handing it over revokes as superseded.
+
+// CheckKeyNotLeaked refuses a key, named as KeyOf does, that org has blocked.
+// The edge agent knows the refusal by the words "revoked as compromised".
+func CheckKeyNotLeaked(ctx context.Context, from store.Viewer, org auth.OrgID, key string) error {
+	const q = `SELECT serial FROM leaked_key WHERE org = $1 AND key_hash = $2 ORDER BY serial LIMIT 1`
+	serial, err := store.Value[string](ctx, from, q, org, key)
+	if errors.Is(err, sql.ErrNoRows) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("look for a leaked key: %w", err)
+	}
+	return errs.E(errs.Denied, "this key was revoked as compromised; make a new key on the device, and ask again. "+
+		"If the key has not leaked, its owner can run: keepmq cert revoke --serial %s --reason unspecified", serial)
+}
+
+// A certifiedKey is the key of one certificate.
+type certifiedKey struct{ key, serial, deviceUID string }
+
+// reviewLeakedKeys blocks or unblocks the keys that v is about, and notes that in the audit record.
+// It must run before the revoked certificates are forgotten. revoked is how many v revokes.
+func reviewLeakedKeys(ctx context.Context, tx *store.Tx, v Revocation, revoked int64, e *iam.Effect) error {
+	if v.Device+v.Serial+v.User+v.Fingerprint == "" {
+		return nil
+	}
+	if v.Reason == "key-compromise" {
+		return blockKeys(ctx, tx, v, e)
+	}
+	isRepeat := v.Serial != "" || revoked == 0 // a device's new certificate may be revoked for a cause of its own
+	if v.Reason == "unspecified" && isRepeat {
+		return unblockKeys(ctx, tx, v, e)
+	}
+	return nil
+}
+
+func blockKeys(ctx context.Context, tx *store.Tx, v Revocation, e *iam.Effect) error {
+	keys, err := certifiedKeys(ctx, tx, v)
+	if err != nil {
+		return fmt.Errorf("list leaked keys: %w", err)
+	}
+	distinct := map[string]bool{}
+	for _, k := range keys {
+		const q = `INSERT INTO leaked_key (org, key_hash, serial, device_uid) VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING`
+		if err := store.Exec(ctx, tx, q, v.Org, k.key, k.serial, k.deviceUID); err != nil {
+			return fmt.Errorf("block a leaked key: %w", err)
+		}
+		distinct[k.key] = true
+	}
+	if len(distinct) > 0 {
+		e.Detail["keys_blocked"] = len(distinct)
+	}
+	return nil
+}
+
+// certifiedKeys returns the known keys of the certificates that v covers, whoever has issued them.
+func certifiedKeys(ctx context.Context, tx *store.Tx, v Revocation) ([]certifiedKey, error) {
+	const uid = `COALESCE((SELECT d.uid FROM device d WHERE d.org = c.org AND d.type = c.type AND d.id = c.device), '')`
+	from, args := v.outsideScope()
+	fields := func(k *certifiedKey) []any { return []any{&k.key, &k.serial, &k.deviceUID} }
+	keys, err := store.Collect(ctx, tx, fields, `SELECT c.key_hash, c.serial, `+uid+from, args...)
+	if err != nil || v.User+v.Fingerprint != "" {
+		return keys, err
+	}
+	var q iam.Statement
+	query := `SELECT c.key_hash, c.serial, ` + uid + ` FROM device_certificate c WHERE c.key_hash IS NOT NULL AND ` + inScope(&q, v.Scope)
+	err = store.Each(ctx, tx, func(row *sql.Rows) error {
+		var k certifiedKey
+		var hash []byte
+		if err := row.Scan(&hash, &k.serial, &k.deviceUID); err != nil {
+			return err
+		}
+		k.key = hex.EncodeToString(hash)
+		if v.exactKey() == "" || v.exactKey() == k.key {
+			keys = append(keys, k)
+		}
+		return nil
+	}, query, q.Args...)
+	if len(keys) == 0 && v.exactKey() != "" { // a certificate from a file, of which the server has no record
+		keys = append(keys, certifiedKey{key: v.Key, serial: v.Serial})
+	}
+	return keys, err
+}
+
+// unblockKeys unblocks the keys of the device or certificate that v names, also where another certificate has the same key.
+func unblockKeys(ctx context.Context, tx *store.Tx, v Revocation, e *iam.Effect) error {
+	if v.Device+v.Serial == "" {
+		return nil
+	}
+	var q iam.Statement
+	org := q.Arg(v.Org)
+	named := `org = ` + org
+	if v.Serial != "" {
+		named += ` AND serial = ` + q.Arg(v.Serial)
+	}
+	if v.exactKey() != "" {
+		named += ` AND key_hash = ` + q.Arg(v.Key)
+	}
+	condition := `org = ` + org + ` AND key_hash IN (SELECT key_hash FROM leaked_key WHERE ` + named + `)`
+	if v.Device != "" { // the caller's rights may end at this device
+		condition += ` AND device_uid IN (SELECT uid FROM device WHERE org = ` + org + ` AND type = ` + q.Arg(v.Type) + ` AND id = ` + q.Arg(v.Device) + `)`
+	}
+	n, err := store.Value[int64](ctx, tx, `SELECT COUNT(DISTINCT key_hash) FROM leaked_key WHERE `+condition, q.Args...)
+	if err != nil || n == 0 {
+		return errs.While("count leaked keys", err)
+	}
+	if err := store.Exec(ctx, tx, `DELETE FROM leaked_key WHERE `+condition, q.Args...); err != nil {
+		return fmt.Errorf("unblock keys: %w", err)
+	}
+	e.Detail["keys_unblocked"] = n
+	warning.From(ctx).Add("its keys no longer count as leaked, and can get a certificate again; the revoked certificates stay revoked")
+	return nil
+}
