@@ -157,7 +157,12 @@ func (e *env) signedIn(c *cobra.Command, r *remote, s saved, in client.SignedIn,
 	if err := e.save(next); err != nil {
 		return err
 	}
-	e.endReplaced(c.Context(), s, next)
+	if s.Token != "" && s.Server != next.Server {
+		e.note("This replaces your sign-in to %s. To keep several, give each its own folder in KEEPMQ_CONFIG_DIR.", s.Server)
+	}
+	if s.Token != "" && e.asks(false) { // scripts that run side by side each sign in, and go on using their own sessions
+		e.endReplaced(c.Context(), s, next)
+	}
 	return e.done("Signed in to %s as %s.", r.server, next.Person)
 }
 
@@ -166,13 +171,8 @@ const replacedWait = 5 * time.Second
 
 // endReplaced ends the session whose token a new sign-in has overwritten, since logout can no longer do that.
 func (e *env) endReplaced(ctx context.Context, old, next saved) {
-	if old.Token == "" {
-		return
-	}
 	if old.Server == next.Server {
 		old.CA = next.CA
-	} else {
-		e.note("This replaces your sign-in to %s. To keep several, give each its own folder in KEEPMQ_CONFIG_DIR.", old.Server)
 	}
 	ctx, cancel := context.WithTimeout(ctx, replacedWait)
 	defer cancel()

@@ -10,6 +10,8 @@ import (
 )
 
 func TestOrgFlagIsNotIgnoredInSilence(t *testing.T) {
+	t.Setenv("KEEPMQ_CONFIG_DIR", t.TempDir())
+	t.Setenv("KEEPMQ_SERVER", "")
 	const refused, warned = "leave out --org", "--org has no effect"
 	for line, want := range map[string]string{
 		"audit retention 300 --org Globex":  refused,

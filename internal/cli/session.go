@@ -80,7 +80,7 @@ func logoutCommand(e *env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		named, err := address(first(e.server, e.getenv("KEEPMQ_SERVER"), s.Server))
+		named, err := address(first(e.server, s.Server)) // $KEEPMQ_SERVER may be meant for other commands
 		if err != nil {
 			return err
 		}

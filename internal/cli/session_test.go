@@ -65,25 +65,32 @@ func TestLogoutKeepsToItsServer(t *testing.T) {
 	a.wantRun(t, 1, "not signed in to "+b.URL, 0, "logout", "--server", b.URL)
 	t.Setenv("KEEPMQ_SERVER", b.URL)
 	t.Setenv("KEEPMQ_CA", filepath.Join(t.TempDir(), "of-another-server.pem"))
-	a.wantRun(t, 1, "not signed in to "+b.URL, 0, "logout")
-	a.wantRun(t, 0, "Signed out of "+a.URL, 1, "logout", "--server", a.URL)
+	a.wantRun(t, 0, "Signed out of "+a.URL, 1, "logout")
 
 	newCA := a.saveSignIn(t, "")
-	a.wantRun(t, 0, "Signed out of "+a.URL, 2, "logout", "--ca", newCA)
+	a.wantRun(t, 0, "Signed out of "+a.URL, 2, "logout", "--server", a.URL, "--ca", newCA)
+}
+
+func TestLoginOfAScriptKeepsTheSessionThatItReplaces(t *testing.T) {
+	a, b := newSessionServer(t), newSessionServer(t)
+	a.saveSignIn(t, a.ca)
+	a.wantRun(t, 0, "Signed in to "+a.URL, 0, "login", "--code", "c")
+	ca := a.saveSignIn(t, a.ca) // all test servers have the same certificate
+	a.wantRun(t, 0, "replaces your sign-in to "+a.URL, 0, "login", "--code", "c", "--server", b.URL, "--ca", ca)
 }
 
 // https://github.com/openshift/origin/issues/1889
-func TestLoginEndsTheSessionThatItReplaces(t *testing.T) {
+func TestReplacedSessionEndsOnItsOwnServer(t *testing.T) {
 	a, b := newSessionServer(t), newSessionServer(t)
-	a.saveSignIn(t, a.ca)
-	a.wantRun(t, 0, "Signed in to "+a.URL, 1, "login", "--code", "c")
-
-	ca := a.saveSignIn(t, a.ca) // all test servers have the same certificate
-	toB := []string{"login", "--code", "c", "--server", b.URL, "--ca", ca}
-	a.wantRun(t, 0, "replaces your sign-in to "+a.URL, 2, toB...)
-
-	a.saveSignIn(t, "") // a is not trusted now
-	a.wantRun(t, 0, "session on "+a.URL+" could not be ended", 2, toB...)
+	var out bytes.Buffer
+	e := newEnv(nil, &out, &out)
+	e.endReplaced(t.Context(), saved{Server: a.URL, Token: "old"}, saved{Server: a.URL, CA: a.ca})
+	e.endReplaced(t.Context(), saved{Server: a.URL, CA: a.ca, Token: "old"}, saved{Server: b.URL, CA: b.ca})
+	e.endReplaced(t.Context(), saved{Server: a.URL, Token: "old"}, saved{Server: b.URL, CA: b.ca}) // a is not trusted
+	require.OK(t, e.errw.Flush())
+	if a.ended.Load() != 2 || strings.Count(out.String(), "session on "+a.URL+" could not be ended") != 1 {
+		t.Errorf("%d sessions have ended; want 2, and one warning in:\n%s", a.ended.Load(), &out)
+	}
 	if b.ended.Load() != 0 {
 		t.Error("the token went to another server")
 	}
