@@ -43,6 +43,9 @@ type timeline struct {
 	timelineState
 	dirty bool  // the file is out of date
 	last  stamp // of the last reading before this process
+	// While the server's clock is behind, these are the uptimes at which that was first seen, and at which the server
+	// is asked again. Otherwise they are 0.
+	behindSince, askAgainAt time.Duration
 }
 
 // timelineState is the content of the timeline's file, which lies in the spool.
@@ -75,6 +78,12 @@ type period struct {
 	Shift   time.Duration `json:"shift,omitempty"`   // from the wall clock to the true time
 	Undated bool          `json:"undated,omitempty"` // the true time cannot be known
 }
+
+// trueOrigin returns when the computer really started. The period must be dated.
+func (p period) trueOrigin() time.Time { return p.Origin.Add(p.Shift) }
+
+// isDated reports whether the true times of the period's readings are known.
+func (p period) isDated() bool { return p.Settled && !p.Undated }
 
 // mayHaveResumed reports whether the clock went on from about the last reading before the boot.
 // Either the reboot was quick, or the clock stood still while the computer was off.
@@ -194,7 +203,7 @@ func (t *timeline) periodOfLocked(seq uint64) period {
 }
 
 // errUnsettled asks for a new connection, which provides the server's time.
-var errUnsettled = errors.New("the clock was set")
+var errUnsettled = errors.New("the clock must be compared with the server's")
 
 // payloadOf returns a record's payload with its true time, or nil if the record lies in a gap.
 func (t *timeline) payloadOf(r record) ([]byte, error) {
@@ -203,9 +212,10 @@ func (t *timeline) payloadOf(r record) ([]byte, error) {
 	}
 	t.mu.Lock()
 	p := t.periodOfLocked(r.seq)
+	askAgain := t.askAgainAt != 0 && t.clock().Uptime >= t.askAgainAt
 	t.mu.Unlock()
 	switch {
-	case !p.Settled:
+	case !p.Settled || askAgain:
 		return nil, errUnsettled
 	case p.Undated:
 		return nil, nil

@@ -60,6 +60,14 @@ func (c *computer) do(step string) {
 		c.wrongBy -= weekend
 	case "ahead":
 		c.wrongBy = 2 * time.Hour
+	case "behind":
+		c.wrongBy = -2 * time.Hour
+	case "minutes-ahead":
+		c.wrongBy = 5 * time.Minute
+	case "years-ahead":
+		c.wrongBy = 10 * 365 * 24 * time.Hour
+	case "wait":
+		c.now = c.now.Add(clockGrace)
 	case "set", "ntp":
 		c.wrongBy, c.synced = 0, step == "ntp"
 	case "read":
@@ -87,7 +95,13 @@ func (c *computer) buffer(step string) {
 }
 
 func (c *computer) connect(step string) {
-	serverTime, ok := map[string]time.Time{"connect": c.now, "old-server": {}, "slow-server": c.now.Add(-time.Hour), "fast-server": c.now.Add(time.Hour)}[step]
+	serverTime, ok := map[string]time.Time{
+		"connect":      c.now,
+		"late-connack": c.now.Add(-20 * time.Second),
+		"old-server":   {},
+		"slow-server":  c.now.Add(-time.Hour),
+		"fast-server":  c.now.Add(time.Hour),
+	}[step]
 	if _, err := c.timeline.settle(serverTime); err != nil || !ok {
 		c.Fatalf("%s: %v", step, err)
 	}
@@ -138,7 +152,24 @@ func TestReadingsGetTheirTrueTimes(t *testing.T) {
 		{"the battery dies", "read weekend read weekend resumed read connect", "true true true"},
 		{"a right clock is set wrongly", "read connect resumed read", "true waits"},
 		{"and then corrected by the server", "read connect resumed read connect", "true true"},
-		{"the server's clock is not set", "read slow-server", "true"},
+		{"the server's clock is not set", "ntp read slow-server read", "true true"},
+		{"the server's clock goes back", "connect read slow-server", "true"},
+		{"and is then set", "slow-server wait connect read", "true"},
+		{"the server's answer is delayed", "read late-connack read", "true true"},
+		{"it is always ahead", "ahead read read connect read", "true true true"},
+		{"it is some minutes ahead", "minutes-ahead read connect read", "true true"},
+		{"it is ahead, and the agent crashes", "ahead connect read restart read connect restart read connect", "true true true"},
+		{"it is ahead over reboots", "ahead connect read reboot read weekend read connect", "true true true"},
+		{"it is ahead before the first connection", "ahead read reboot read connect", "true true"},
+		{"it is ahead after each boot, until NTP answers", "ntp read connect reboot ahead read reboot read ntp connect", "true true true"},
+		{"it is ahead, until NTP is quicker than the agent", "ahead connect read reboot read reboot ntp connect", "true true"},
+		{"it is behind over reboots", "behind connect read reboot read weekend read reboot read connect", "true true true true"},
+		{"it is behind, and set by hand for one boot", "behind connect read weekend read set read weekend behind connect", "true true true"},
+		{"it jumps ahead", "connect read ahead read connect", "true true"},
+		{"it jumps ahead before a reboot", "connect read ahead read reboot read connect", "true true true"},
+		{"it jumps back before a reboot", "connect read behind read weekend read connect", "true true true"},
+		{"it jumps ahead in the last reboot", "connect read reboot read reboot years-ahead read connect", "true true true"},
+		{"one boot has no clock", "behind connect read weekend 1970 read weekend behind read connect", "true gap true"},
 		{"NTP outweighs the server", "ntp read fast-server read", "true true"},
 		{"the server tells no time", "1970 read set old-server", "true"},
 	} {
@@ -179,12 +210,50 @@ func TestSystemClockHasOneOrigin(t *testing.T) {
 	}
 }
 
-func TestClockFarAheadSaysThatTimesAreLost(t *testing.T) {
-	now := Instant{Wall: time.Now(), Uptime: time.Hour}
-	for lead, want := range map[time.Duration]string{5 * time.Minute: "readings have its time", time.Hour: "a backlog loses its times"} {
-		check := clockCheck{origin: now.origin(), behind: -lead}
-		if p, _ := check.problem(now); !strings.Contains(p.Problem, want) {
-			t.Errorf("%v ahead: got %q, want %q", lead, p.Problem, want)
+func TestClockAheadSaysWhichTimeReadingsGet(t *testing.T) {
+	for _, row := range []struct {
+		lead   time.Duration
+		synced bool
+		want   string
+	}{
+		{time.Hour, false, "1h0m0s ahead of the server's, so readings get the server's time"},
+		{45 * time.Second, false, "readings have its time"},
+		{5 * time.Minute, true, "readings have its time"},
+		{time.Hour, true, "a backlog loses its times"},
+	} {
+		c := &computer{T: t, disk: newMemDisk(), now: certified, wrongBy: row.lead}
+		c.do("weekend")
+		c.do("wait")
+		c.synced = row.synced
+		check, err := c.timeline.settle(c.now)
+		require.OK(t, err)
+		if p, _ := check.problem(c.clock()); !strings.Contains(p.Problem, row.want) {
+			t.Errorf("%v ahead: got %q, want %q", row.lead, p.Problem, row.want)
+		}
+	}
+}
+
+// The server's clock may be the wrong one, and be set while the connection lasts.
+func TestServerThatIsBehindIsAskedAgain(t *testing.T) {
+	c := &computer{T: t, disk: newMemDisk(), now: certified}
+	c.do("weekend")
+	c.do("read")
+	for i, story := range []struct {
+		steps string
+		asks  bool
+	}{
+		{"slow-server", false},
+		{"wait", true},
+		{"slow-server wait", false}, // the pause doubles
+		{"wait", true},
+		{"connect wait wait wait wait wait", false},
+	} {
+		for step := range strings.FieldsSeq(story.steps) {
+			c.do(step)
+		}
+		_, err := c.timeline.payloadOf(record{seq: 1})
+		if asks := errors.Is(err, errUnsettled); asks != story.asks {
+			t.Errorf("%d, after %s: asks for a new connection: %v, want %v", i, story.steps, asks, story.asks)
 		}
 	}
 }
