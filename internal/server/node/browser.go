@@ -45,7 +45,7 @@ func (f *linkedFronts) serveBrowser(w http.ResponseWriter, r *http.Request) {
 	browser, _ := netip.ParseAddrPort(r.RemoteAddr)
 	transport := &http.Transport{DialContext: f.dialer(browser), TLSClientConfig: f.n.tls.ownTLS("http/1.1"), TLSHandshakeTimeout: helloTime}
 	defer transport.CloseIdleConnections()
-	proxy := httputil.ReverseProxy{Transport: transport, ErrorLog: f.n.https.ErrorLog, Rewrite: func(p *httputil.ProxyRequest) {
+	proxy := httputil.ReverseProxy{Transport: transport, ErrorLog: f.n.https.server.ErrorLog, Rewrite: func(p *httputil.ProxyRequest) {
 		p.Out.URL = &url.URL{Scheme: "https", Host: "broker", Path: "/mqtt"}
 		// The broker must not see the person's session.
 		maps.DeleteFunc(p.Out.Header, func(name string, _ []string) bool {

@@ -22,6 +22,7 @@ const (
 	localControlWait = 100 * time.Millisecond // for control in this process to accept a connection
 	rawDialTime      = time.Second            // for control to accept a connection whose TLS it must terminate
 	greetingTime     = 5 * time.Second
+	webDrainTime     = 2 * time.Second // for the last requests of a node that stops
 	greetingPause    = 250 * time.Millisecond
 )
 
@@ -49,16 +50,27 @@ func (m *Member) startWeb(ctx context.Context) (stop func()) {
 		requests = limitRequests(newPlaces(maxHTTPS()), httpproxy.Proxy(w.dialRequests, maxHTTPS(), explainUnreachable, m.log))
 		parts.Go(func() { w.followControl(ctx) })
 	}
-	server := httpsServer(m.answerProbes(m.refuseOnStandby(requests)), m.log)
+	server := newWebServer(m.answerProbes(m.refuseOnStandby(requests)), m.log)
 	current := &tls.Config{
 		MinVersion:         tls.VersionTLS12,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return w.tls.Load(), nil },
 	}
 	parts.Go(func() { _ = server.Serve(tls.NewListener(w.own, current)) }) // ends only when closed
-	parts.Go(func() { acceptEach(m.web, func(nc net.Conn) { w.route(ctx, nc) }) })
+	routed := make(chan struct{})
+	parts.Go(func() {
+		defer close(routed)
+		acceptEach(m.web, func(nc net.Conn) { w.route(ctx, nc) })
+	})
 	return func() {
-		cancel()
+		draining, done := context.WithTimeout(ctx, webDrainTime)
+		defer done()
 		_ = m.web.Close()
+		select {
+		case <-routed: // the server has every connection that was accepted
+		case <-draining.Done():
+		}
+		_ = server.Shutdown(draining) // Close ends what is left
+		cancel()
 		_ = server.Close()
 		parts.Wait()
 	}
@@ -200,7 +212,7 @@ func (m *Member) answerProbes(next http.Handler) http.Handler {
 func (t *controlTerm) acceptWeb() cluster.Handler {
 	requests := newInlet(t.web.Addr)
 	t.serveHTTPS("https from other nodes", requests)
-	t.https.Handler = t.member.answerProbes(whileLeading(t.leader, t.tls.trustRelayedClient(t.refuseAheadOfUpgrade(t.https.Handler))))
+	t.https.handler = t.member.answerProbes(whileLeading(t.leader, t.tls.trustRelayedClient(t.refuseAheadOfUpgrade(t.https.handler))))
 	return func(ctx context.Context, _ uint64, link net.Conn) {
 		client, err := httpproxy.ReadAddress(link)
 		switch {

@@ -131,7 +131,7 @@ func (id *identity) linkRoles(ctx context.Context) error {
 	})
 	if p := id.peers[config.RoleConsole]; p != nil {
 		id.offerWeb(p)
-		id.https.Handler = id.tls.trustRelayedClient(id.https.Handler)
+		id.https.handler = id.tls.trustRelayedClient(id.https.handler)
 		id.serveHTTPS("https from the console role", id.web)
 		id.tls.onChange = append(id.tls.onChange, id.configureConsole)
 	}

@@ -30,7 +30,6 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"net/http"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -73,7 +72,7 @@ type Node struct {
 	registry *registry.Registry
 	services *services.Set    // everything that is built on the registry and the stores
 	broker   services.Brokers // of front
-	https    *http.Server
+	https    *webServer
 	budget   *inflight.Budget // bounds the request bodies in flight
 
 	warnings queueadmin.Warnings // from the engine to the services

@@ -41,12 +41,7 @@ func (n *Node) listenHTTPS(ctx context.Context) error {
 
 // serveHTTPS adds a task that serves the requests of ln.
 func (n *Node) serveHTTPS(name string, ln net.Listener) {
-	n.addTask(name, func(context.Context) error {
-		if err := n.https.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
-			return err
-		}
-		return nil
-	})
+	n.addTask(name, func(context.Context) error { return n.https.Serve(ln) })
 }
 
 // drain closes the ports, and waits up to limit for clients and then for requests. It calls clientsGone in between.

@@ -32,7 +32,7 @@ func (r *Role) openConsole(ctx context.Context) error {
 	}
 	r.onClose(ln.Close)
 	r.status.Port = ln.Addr().(*net.TCPAddr).Port
-	port, server, settings := share(ln), httpsServer(handler, r.log), r.consoleTLS()
+	port, server, settings := share(ln), newWebServer(handler, r.log), r.consoleTLS()
 	port.divert = func(h *tls.ClientHelloInfo) bool {
 		return r.config.HTTPS.MQTT && forMQTT(h) || r.config.TLS.ACME.Directory != "" && slices.Equal(h.SupportedProtos, []string{"acme-tls/1"})
 	}

@@ -79,6 +79,6 @@ func (n *Node) openWeb(context.Context) error {
 	mux.Handle("/healthz", rest)
 	mux.Handle("/readyz", n.readyWithoutDatabase(rest))
 	mux.Handle("/", pages)
-	n.https = httpsServer(withinBudget(n.budget, api.Published(n.ca, n.log, api.Strict(mux))), n.log)
+	n.https = newWebServer(withinBudget(n.budget, api.Published(n.ca, n.log, api.Strict(mux))), n.log)
 	return nil
 }
