@@ -70,6 +70,9 @@ func restoreCommand(e *env) *cobra.Command {
 				if len(lost) > 0 {
 					out["lost"] = lost
 				}
+				if until := src.Unsubscriptions.Until; !until.IsZero() {
+					out["unsubscriptions_until"] = until
+				}
 				return e.result(out, func() error { return e.restored(src, lost, data, file) })
 			})
 			return backup.Advise(ctx, in, taken, err)
@@ -163,6 +166,7 @@ func (e *env) restored(src *backup.Source, lost []string, data, file string) err
 		into = " into organisation " + string(src.Orgs()[0])
 	}
 	fmt.Fprintf(e.out, "Restored the backup of %s%s.\nWhat you revoked or removed after that time is back: revoke it again.\n", day(src.Time), into)
+	e.printUnsubscriptions(src)
 	if data != "" && src.Rows("artifact") > 0 {
 		fmt.Fprintln(e.out, "If an artifact root was made or renewed after that time, its devices refuse updates until you run: keepmq artifact root renew")
 	}
@@ -193,6 +197,21 @@ func (e *env) restored(src *backup.Source, lost []string, data, file string) err
 		fmt.Fprintln(e.out, "This server lacks some organisations, so it has no places for backups. Add one of them with: keepmq restore --org NAME --at TIME")
 	}
 	return e.facts("Start it", "keepmq serve --data "+data, "Resume backups", resume)
+}
+
+// printUnsubscriptions says which unsubscriptions from e-mail the restore of a server has undone.
+func (e *env) printUnsubscriptions(src *backup.Source) {
+	known := src.Unsubscriptions
+	switch {
+	case known.Until.IsZero():
+	case known.Until.Equal(src.Time):
+		fmt.Fprintln(e.out, "Whoever unsubscribed from e-mail after that time gets it again, and must unsubscribe again.")
+	default:
+		fmt.Fprintf(e.out, "Whoever unsubscribed from e-mail up to the backup of %s stays so. Whoever did so later gets it again.\n", day(known.Until))
+	}
+	if known.Unread != nil {
+		fmt.Fprintln(e.out, "A later backup cannot be read:", printable(known.Unread.Error()))
+	}
 }
 
 func backupDrill(e *env) *cobra.Command {

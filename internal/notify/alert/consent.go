@@ -134,10 +134,10 @@ func (c *Contact) sameRecipient(other Contact) bool {
 	return c.Person != "" && other.Person == c.Person || c.Address != "" && strings.EqualFold(other.Address, c.Address)
 }
 
-// KeepUnsubscribed changes a backup's copy of an organisation, so that restoring it sends no e-mail to those who have unsubscribed.
-// Only they can decide that, so the operator could not repeat it after the restore. taken is the time of the backup.
-func (s *Service) KeepUnsubscribed(ctx context.Context, backup store.DB, org auth.OrgID, taken time.Time) error {
-	unsubscribed, err := readContacts(ctx, s.DB, org, `consent = $2`, Unsubscribed)
+// KeepUnsubscribed changes a backup's copy of an organisation, so that restoring it sends no e-mail to those who have unsubscribed
+// in a later state. Only they can decide that, so the operator could not repeat it after the restore. taken is the time of the backup.
+func KeepUnsubscribed(ctx context.Context, later, backup store.DB, org auth.OrgID, taken time.Time) error {
+	unsubscribed, err := readContacts(ctx, later, org, `consent = $2`, Unsubscribed)
 	if err != nil {
 		return err
 	}
@@ -147,11 +147,14 @@ func (s *Service) KeepUnsubscribed(ctx context.Context, backup store.DB, org aut
 	}
 	return backup.Update(ctx, func(tx *store.Tx) error {
 		for _, c := range contacts {
-			var err error
+			left, err := hasLeftSince(ctx, later, c, taken)
+			if err != nil {
+				return err
+			}
 			switch {
-			case c.Origin == FromSubscription:
-				err = s.dropEndedSubscription(ctx, tx, c, taken)
-			case slices.ContainsFunc(unsubscribed, c.sameRecipient):
+			case c.Origin == FromSubscription && left:
+				err = deleteContactAt(ctx, tx, org, c.ID, time.Now())
+			case c.Origin != FromSubscription && (left || slices.ContainsFunc(unsubscribed, c.sameRecipient)):
 				err = store.Exec(ctx, tx, `UPDATE contact SET consent = $3 WHERE org = $1 AND id = $2`, org, c.ID, Unsubscribed)
 			}
 			if err != nil {
@@ -162,20 +165,20 @@ func (s *Service) KeepUnsubscribed(ctx context.Context, backup store.DB, org aut
 	})
 }
 
-// dropEndedSubscription deletes the subscription c from a backup if its member has ended it since. An ended subscription
-// has no row, so the audit log must tell it from one that somebody else has deleted.
-func (s *Service) dropEndedSubscription(ctx context.Context, backup *store.Tx, c Contact, taken time.Time) error {
-	ended, err := store.Read(ctx, s.DB, func(tx *store.Tx) (bool, error) {
+// hasLeftSince reports whether the recipient of c has unsubscribed since a time, and c is gone from the later state. Without
+// a row, only the audit log tells that from a contact that somebody else has deleted.
+func hasLeftSince(ctx context.Context, later store.DB, c Contact, since time.Time) (bool, error) {
+	action, target := "contact.unsubscribe", c.ID
+	if c.Origin == FromSubscription {
+		action, target = "alert.choose", c.Person
+	}
+	return store.Read(ctx, later, func(tx *store.Tx) (bool, error) {
 		exists, err := store.Value[bool](ctx, tx, `SELECT EXISTS (SELECT 1 FROM contact WHERE org = $1 AND id = $2)`, c.Org, c.ID)
 		if err != nil || exists {
 			return false, err
 		}
-		return audit.HappenedSince(ctx, tx, c.Org, "alert.choose", c.Person, taken)
+		return audit.HappenedSince(ctx, tx, c.Org, action, target, since)
 	})
-	if err != nil || !ended {
-		return err
-	}
-	return s.deleteContact(ctx, backup, c.Org, c.ID)
 }
 
 func (s *Service) storeConsent(ctx context.Context, tx *store.Tx, c Contact, consent, from string) error {

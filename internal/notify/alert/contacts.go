@@ -207,8 +207,13 @@ func (s *Service) remove(ctx context.Context, a iam.Actor, org auth.OrgID, find 
 
 // deleteContact keeps the contact's deliveries, for the pages of alarms and for the hourly limits.
 func (s *Service) deleteContact(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) error {
+	return deleteContactAt(ctx, tx, org, id, s.Now())
+}
+
+// deleteContactAt deletes a contact, and withdraws the deliveries that wait for it.
+func deleteContactAt(ctx context.Context, tx *store.Tx, org auth.OrgID, id string, now time.Time) error {
 	const withdraw = `UPDATE alert_delivery SET state = 'withdrawn', ended_at = $3 WHERE org = $1 AND contact = $2 AND state = 'waiting'`
-	if err := store.Exec(ctx, tx, withdraw, org, id, s.Now().UnixMicro()); err != nil {
+	if err := store.Exec(ctx, tx, withdraw, org, id, now.UnixMicro()); err != nil {
 		return err
 	}
 	return store.Exec(ctx, tx, `DELETE FROM contact WHERE org = $1 AND id = $2`, org, id)

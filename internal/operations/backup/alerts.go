@@ -115,5 +115,5 @@ func missingAfter(complete time.Time) string {
 	if !complete.IsZero() {
 		missing = "Changes, messages and readings after " + complete.UTC().Format("2006-01-02 15:04:05 UTC")
 	}
-	return missing + " may be missing, including revocations and erasures."
+	return missing + " may be missing, including revocations, erasures and unsubscriptions from e-mail."
 }

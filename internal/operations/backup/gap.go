@@ -30,13 +30,16 @@ func (g Gap) apply(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
 	return desired.SkipVersions(ctx, tx, org, g.To.Sub(g.From))
 }
 
-func (g Gap) record(ctx context.Context, tx *store.Tx, a iam.Actor, org auth.OrgID, lost []string) error {
+func (g Gap) record(ctx context.Context, tx *store.Tx, a iam.Actor, org auth.OrgID, src *Source) error {
 	if err := g.apply(ctx, tx, org); err != nil {
 		return err
 	}
 	detail := map[string]any{"backup": g.From}
-	if len(lost) > 0 {
+	if lost := src.lostOf(org); len(lost) > 0 {
 		detail["lost"] = some(lost, "; ")
+	}
+	if until := src.Unsubscriptions.Until; !until.IsZero() {
+		detail["unsubscriptions_until"] = until
 	}
 	return a.Record(ctx, tx, org, "org.restore", string(org), detail)
 }

@@ -35,8 +35,13 @@ func (s *Service) openRing(ctx context.Context, src *Source, state store.DB) (*k
 		return ring, nil
 	}
 	// The server was restored from an earlier backup, and so has missed a rotation.
+	return src.openOwnRing(ctx, state)
+}
+
+// openOwnRing opens the keys in the state of a backup with the master key that the backup has.
+func (src *Source) openOwnRing(ctx context.Context, state store.DB) (*keyring.Ring, error) {
 	var text []byte
-	err = src.parts[archive.Installation].Stream(ctx, streamFiles)(func(name, piece []byte) error {
+	err := src.parts[archive.Installation].Stream(ctx, streamFiles)(func(name, piece []byte) error {
 		if string(name) == keyring.MasterName {
 			text = append(text, piece...)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/limits"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/operations/backup/archive"
 	"github.com/keepmq/keepmq/internal/storage/engine/partition"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
@@ -49,7 +50,7 @@ func (r *replacement) run(ctx context.Context) error {
 	if err := partition.CheckImport(ctx, r.Engine, r.org, r.messages); err != nil {
 		return err
 	}
-	if err := r.Alerts.KeepUnsubscribed(ctx, r.state, r.org, r.src.Time); err != nil {
+	if err := alert.KeepUnsubscribed(ctx, r.DB, r.state, r.org, r.src.Time); err != nil {
 		return err
 	}
 	replace := r.atOnce
@@ -234,7 +235,7 @@ func (r *replacement) complete(ctx context.Context, tx *store.Tx) error {
 	if err := r.src.quarantineLost(ctx, tx); err != nil {
 		return err
 	}
-	return r.newGap(tx).record(ctx, tx, r.actor, r.org, r.src.lostOf(r.org))
+	return r.newGap(tx).record(ctx, tx, r.actor, r.org, r.src)
 }
 
 // newGap returns the gap up to now, which holds once tx is committed.

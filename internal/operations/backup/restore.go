@@ -114,6 +114,9 @@ func (src *Source) Finish(ctx context.Context, dir string, into Stores) error {
 	if err := src.checkLosses(); err != nil {
 		return err
 	}
+	if err := src.keepUnsubscribed(ctx, dir, into.DB); err != nil {
+		return err
+	}
 	gap := newGap(src.Time)
 	return into.change(ctx, func(tx *store.Tx, set *settings) (err error) {
 		for _, t := range set.Targets {
@@ -126,7 +129,7 @@ func (src *Source) Finish(ctx context.Context, dir string, into Stores) error {
 			err = errors.Join(err, records.RetireOrg(ctx, tx, auth.OrgID(org), time.Now()))
 		}
 		for _, org := range src.Orgs() {
-			err = errors.Join(err, gap.record(ctx, tx, system(), org, src.lostOf(org)))
+			err = errors.Join(err, gap.record(ctx, tx, system(), org, src))
 		}
 		if err != nil {
 			return err

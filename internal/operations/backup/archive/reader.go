@@ -86,6 +86,28 @@ func (b Backup) Others(ctx context.Context) iter.Seq2[Backup, error] {
 	}
 }
 
+// Later returns the backups after b, the newest first, each with the error of reading its index. It skips those that a
+// wrong clock has dated in the future.
+func (b Backup) Later(ctx context.Context, now time.Time) iter.Seq2[Backup, error] {
+	return func(yield func(Backup, error) bool) {
+		a := Archive{Place: b.archive.Place} // their damage is not this backup's
+		times, err := a.Times(ctx)
+		if err != nil {
+			yield(Backup{}, err)
+			return
+		}
+		for _, t := range slices.Backward(times) {
+			if !t.After(b.Time) || InFuture(t, now) {
+				continue
+			}
+			x, err := a.Index(ctx, t)
+			if !yield(Backup{x, a}, err) {
+				return
+			}
+		}
+	}
+}
+
 // Unlock returns the private key of a part, given the operator's.
 func (b Backup) Unlock(ctx context.Context, part string, operator []age.Identity) (*age.X25519Identity, error) {
 	k, err := b.archive.key(ctx, part, b.Parts[part].Key)
