@@ -100,7 +100,7 @@ func (s *Service) checkFilter(ctx context.Context, org auth.OrgID, visible scope
 	})
 }
 
-// mayLag returns the next devices that lagged at their last change, or whose defaults have changed since.
+// mayLag returns the next devices that lagged at their last change, or whose defaults or enrolment have changed since.
 // It also returns the range that it has scanned.
 func (tx *session) mayLag(ctx context.Context, visible scope, f Filter, previous records.DeviceRange) ([]records.DeviceName, records.DeviceRange, error) {
 	const hasState = `SELECT EXISTS (SELECT 1 FROM state_document WHERE org = $1)
@@ -118,7 +118,8 @@ func (tx *session) mayLag(ctx context.Context, visible scope, f Filter, previous
 	}
 	q := iam.Statement{Args: []any{tx.org}}
 	where := `d.org = $1 AND ` + read.Where(&q) + `
-		AND (s.version IS NULL AND (t.body IS NOT NULL OR ` + groupVersion + ` > 0) OR NOT s.caught_up OR s.type_version <> ` + typeVersion + `)`
+		AND (s.version IS NULL AND (t.body IS NOT NULL OR ` + groupVersion + ` > 0) OR NOT s.caught_up OR s.type_version <> ` + typeVersion + `
+			OR s.enrolment <> ` + presentEnrolment + `)`
 	if f.Type != "" {
 		where += ` AND d.type || '' = ` + q.Arg(f.Type) // an expression, so that the index is used for the range
 	}

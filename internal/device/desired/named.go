@@ -61,15 +61,22 @@ func (tx *session) readShadow(ctx context.Context, x Shadow) (r record, err erro
 	}
 	const q = `SELECT COALESCE((SELECT version` + fromShadows + ` AND name = $4), (SELECT version` + fromShadows + ` AND name = ''),
 			(SELECT version FROM state_deleted_device WHERE org = $1 AND device = $3), 0),
-		COALESCE((SELECT version FROM state_org WHERE org = $1), 0), (SELECT body` + fromShadows + ` AND name = $4)`
+		COALESCE((SELECT version FROM state_org WHERE org = $1), 0), (SELECT body` + fromShadows + ` AND name = $4),
+		COALESCE((SELECT enrolment` + fromShadows + ` AND name = $4), ''), COALESCE(` + presentEnrolment + `, '')` +
+		records.FromAllDevices + ` WHERE d.org = $1 AND d.type = $2 AND d.id = $3`
 	var sealed []byte
-	err = tx.QueryRowContext(ctx, q, x.Org, x.Type, x.ID, x.Name).Scan(&r.ownVersion, &r.orgVersion, &sealed)
+	var present string
+	err = tx.QueryRowContext(ctx, q, x.Org, x.Type, x.ID, x.Name).Scan(&r.ownVersion, &r.orgVersion, &sealed, &r.enrolment, &present)
 	if err != nil {
 		return r, errs.While("read a named shadow", err)
 	}
 	r.exists, r.size = len(sealed) > 0, len(sealed)
 	r.body, err = tx.open(x.target(), sealed)
-	return r, err
+	if err != nil {
+		return r, err
+	}
+	r.followEnrolment(present)
+	return r, nil
 }
 
 // writeNamed stores or deletes a named shadow. Deleted ones share one row, so that names cannot pile up.
@@ -88,11 +95,11 @@ func (tx *session) writeNamed(ctx context.Context, r *record, sealed []byte) err
 		}
 		name = ""
 	}
-	const q = `INSERT INTO state_shadow (org, type, device, name, version, body) VALUES ($1, $2, $3, $4, $5, $6)
-		ON CONFLICT (org, type, device, name) DO UPDATE SET body = excluded.body,
+	const q = `INSERT INTO state_shadow (org, type, device, name, version, body, enrolment) VALUES ($1, $2, $3, $4, $5, $6, $7)
+		ON CONFLICT (org, type, device, name) DO UPDATE SET body = excluded.body, enrolment = excluded.enrolment,
 			version = CASE WHEN state_shadow.version > excluded.version THEN state_shadow.version ELSE excluded.version END
 		RETURNING version`
-	err = tx.QueryRowContext(ctx, q, d.Org, d.Type, d.ID, name, r.ownVersion, iam.OrNull(sealed)).Scan(&r.ownVersion)
+	err = tx.QueryRowContext(ctx, q, d.Org, d.Type, d.ID, name, r.ownVersion, iam.OrNull(sealed), r.enrolment).Scan(&r.ownVersion)
 	return errs.While("store a named shadow", err)
 }
 

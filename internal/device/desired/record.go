@@ -44,6 +44,9 @@ type record struct {
 	ownVersion, typeVersion, orgVersion int64
 	// newDefaults says that its defaults have changed since its body was stored.
 	newDefaults bool
+
+	enrolment    string // the device's latest, or ""; see enrolment.go
+	newEnrolment bool   // the doubt that it casts on Reported is not stored yet
 }
 
 func (r record) name() downlink.Device {
@@ -168,9 +171,11 @@ func (tx *session) read(ctx context.Context, d downlink.Device) (r record, err e
 		return r, err
 	}
 	const q = `SELECT ` + ownVersion + `, ` + typeVersion + `, COALESCE((SELECT version FROM state_org WHERE org = $1), 0), ` +
-		newDefaults + `, s.body` + fromOne
+		newDefaults + `, s.body, COALESCE(s.enrolment, ''), COALESCE(` + presentEnrolment + `, '')` + fromOne
 	var sealed []byte
-	err = tx.QueryRowContext(ctx, q, d.Org, d.Type, d.ID).Scan(&r.ownVersion, &r.typeVersion, &r.orgVersion, &r.newDefaults, &sealed)
+	var present string
+	row := tx.QueryRowContext(ctx, q, d.Org, d.Type, d.ID)
+	err = row.Scan(&r.ownVersion, &r.typeVersion, &r.orgVersion, &r.newDefaults, &sealed, &r.enrolment, &present)
 	if err != nil {
 		return r, errs.While("read a device's state", err)
 	}
@@ -180,6 +185,7 @@ func (tx *session) read(ctx context.Context, d downlink.Device) (r record, err e
 	}
 	r.exists = len(sealed) > 0 && !r.OnlySent
 	r.size = len(sealed)
+	r.followEnrolment(present)
 	r.defaults, err = tx.defaultsOf(ctx, d)
 	return r, err
 }
@@ -240,10 +246,10 @@ func (tx *session) store(ctx context.Context, r *record, maxBytes int64) error {
 	if r.newDefaults {
 		defaultsVersion = -1 // they still count as new
 	}
-	const q = `INSERT INTO state_document (org, type, device, version, type_version, caught_up, body) VALUES ($1, $2, $3, $4, $5, $6, $7)
-		ON CONFLICT (org, type, device) DO UPDATE
-		SET version = excluded.version, type_version = excluded.type_version, caught_up = excluded.caught_up, body = excluded.body`
-	_, err := tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, r.ownVersion, defaultsVersion, len(r.delta()) == 0, iam.OrNull(sealed))
+	const q = `INSERT INTO state_document (org, type, device, version, type_version, caught_up, body, enrolment) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)
+		ON CONFLICT (org, type, device) DO UPDATE SET version = excluded.version, type_version = excluded.type_version,
+			caught_up = excluded.caught_up, body = excluded.body, enrolment = excluded.enrolment`
+	_, err := tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, r.ownVersion, defaultsVersion, len(r.delta()) == 0, iam.OrNull(sealed), r.enrolment)
 	return errs.While("store a device's state", err)
 }
 

@@ -281,7 +281,7 @@ func (s *Service) updateSent(ctx context.Context, d downlink.Device, m message, 
 		}
 		after = before
 		after.Sent = next(before)
-		return before, after, !after.Sent.equal(before.Sent), nil
+		return before, after, before.newEnrolment || !after.Sent.equal(before.Sent), nil
 	}
 	var changed bool
 	err = s.view(ctx, d.Org, func(tx *session) (err error) {
@@ -303,7 +303,7 @@ func (s *Service) updateSent(ctx context.Context, d downlink.Device, m message, 
 		if err != nil || !changed {
 			return err
 		}
-		deltaGrew = len(document.Diff(after.delta(), before.delta())) > 0
+		deltaGrew = before.newEnrolment || len(document.Diff(after.delta(), before.delta())) > 0
 		if deltaGrew {
 			after.ownVersion++
 		}

@@ -103,7 +103,7 @@ func (s *Service) stateOf(ctx context.Context, r record, visible scope) (State, 
 	case r.device.Disabled:
 		state.Warning = "the device is disabled, and gets its state when it is enabled"
 	case len(state.Delta) > 0 && len(document.Diff(state.Desired, state.Reported)) == 0:
-		state.Warning = "the device was sent another value than it has reported; it gets the desired one again, and must then report"
+		state.Warning = "since its report, the device was sent another value or was enrolled again; it gets the desired value again, and must then report"
 	}
 	return state, nil
 }
