@@ -7,10 +7,6 @@ package desired
 // Each row names the enrolment under which it was written. A reader compares that with the present one, so the doubt
 // begins before the new hardware's first message, and the row's next write stores it.
 
-// presentEnrolment is the enrolment of the certificate that the device d has most recently begun to use, or NULL.
-const presentEnrolment = `(SELECT c.line FROM device_certificate c
-	WHERE c.org = d.org AND c.type = d.type AND c.device = d.id AND c.line <> '' AND c.used_at <> 0 ORDER BY c.used_at DESC, c.serial LIMIT 1)`
-
 // followEnrolment makes all reported values unconfirmed if the device has another enrolment than its row.
 // present is empty if the device uses no enrolled certificate.
 func (r *record) followEnrolment(present string) {

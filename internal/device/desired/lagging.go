@@ -119,7 +119,7 @@ func (tx *session) mayLag(ctx context.Context, visible scope, f Filter, previous
 	q := iam.Statement{Args: []any{tx.org}}
 	where := `d.org = $1 AND ` + read.Where(&q) + `
 		AND (s.version IS NULL AND (t.body IS NOT NULL OR ` + groupVersion + ` > 0) OR NOT s.caught_up OR s.type_version <> ` + typeVersion + `
-			OR s.enrolment <> ` + presentEnrolment + `)`
+			OR s.enrolment <> ` + records.PresentEnrolment + `)`
 	if f.Type != "" {
 		where += ` AND d.type || '' = ` + q.Arg(f.Type) // an expression, so that the index is used for the range
 	}

@@ -62,7 +62,7 @@ func (tx *session) readShadow(ctx context.Context, x Shadow) (r record, err erro
 	const q = `SELECT COALESCE((SELECT version` + fromShadows + ` AND name = $4), (SELECT version` + fromShadows + ` AND name = ''),
 			(SELECT version FROM state_deleted_device WHERE org = $1 AND device = $3), 0),
 		COALESCE((SELECT version FROM state_org WHERE org = $1), 0), (SELECT body` + fromShadows + ` AND name = $4),
-		COALESCE((SELECT enrolment` + fromShadows + ` AND name = $4), ''), COALESCE(` + presentEnrolment + `, '')` +
+		COALESCE((SELECT enrolment` + fromShadows + ` AND name = $4), ''), COALESCE(` + records.PresentEnrolment + `, '')` +
 		records.FromAllDevices + ` WHERE d.org = $1 AND d.type = $2 AND d.id = $3`
 	var sealed []byte
 	var present string

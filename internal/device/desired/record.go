@@ -171,7 +171,7 @@ func (tx *session) read(ctx context.Context, d downlink.Device) (r record, err e
 		return r, err
 	}
 	const q = `SELECT ` + ownVersion + `, ` + typeVersion + `, COALESCE((SELECT version FROM state_org WHERE org = $1), 0), ` +
-		newDefaults + `, s.body, COALESCE(s.enrolment, ''), COALESCE(` + presentEnrolment + `, '')` + fromOne
+		newDefaults + `, s.body, COALESCE(s.enrolment, ''), COALESCE(` + records.PresentEnrolment + `, '')` + fromOne
 	var sealed []byte
 	var present string
 	row := tx.QueryRowContext(ctx, q, d.Org, d.Type, d.ID)
