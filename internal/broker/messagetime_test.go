@@ -30,7 +30,7 @@ func TestMessageExpiryInQueue(t *testing.T) {
 	}{
 		{100, 0, 100}, {100, time.Second, 99}, {100, 37 * time.Second, 63}, {100, 37500 * time.Millisecond, 63},
 		{100, 99 * time.Second, 1}, {100, 100*time.Second - time.Millisecond, 1}, {100, 100 * time.Second, -1}, {100, time.Hour, -1},
-		{1, time.Second, -1}, {0, 0, -1}, {1<<32 - 1, time.Hour, 1<<32 - 1 - 3600},
+		{1, time.Second, -1}, {0, 0, 1}, {0, time.Second, -1}, {1<<32 - 1, time.Hour, 1<<32 - 1 - 3600},
 	} {
 		t.Run(fmt.Sprintf("%d/%v", tt.lives, tt.waits), func(t *testing.T) {
 			both(t, func(t *testing.T, v mqtt.Version) {
@@ -136,13 +136,16 @@ func TestRetainedExpiryTime(t *testing.T) {
 	})
 }
 
-// A message for who is there is sent at once, or not at all if it does not live.
+// A message for who is there is sent at once, however short its life is.
 func TestMessageExpiryAtOnce(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, w *world) {
 		for _, qos := range []byte{0, 1, 2} {
 			c := w.connect(mqtt.V5, "c", nil)
 			c.sub("#", qos)
-			c.send(expires(pub("a", "over", 0, 0), 0), expires(pub("a", "lasting", 0, 0), 100))
+			c.send(expires(pub("a", "short", 0, 0), 0), expires(pub("a", "lasting", 0, 0), 100))
+			if s, ok := c.receive("a", "short").Expiry.Get(); !ok || s != 1 {
+				t.Errorf("remaining %v %v", s, ok)
+			}
 			if s, ok := c.receive("a", "lasting").Expiry.Get(); !ok || s != 100 {
 				t.Errorf("remaining %v %v", s, ok)
 			}
@@ -308,6 +311,45 @@ func TestNoRetryWithoutSession(t *testing.T) {
 			c = w.resume(v, "c", false, lasting)
 			time.Sleep(time.Minute)
 			c.silent()
+		})
+	})
+}
+
+// A message or a will with an interval of 0 reaches those who are connected, and is not kept for the others.
+func TestMessageExpiryZero(t *testing.T) {
+	both(t, func(t *testing.T, v mqtt.Version) {
+		durably(t, nil, func(t *testing.T, s *stable) {
+			absent := s.resume(v, "absent", false, lasting)
+			absent.sub("#", 1)
+			absent.bye()
+			connected := []*client{s.connect(v, "clean", nil), s.resume(v, "persistent", false, lasting)}
+			for _, c := range connected {
+				c.sub("#", 2)
+			}
+			p := s.connect(mqtt.V5, "p", func(p *mqtt.Connect) {
+				p.Will = &mqtt.Will{Topic: "a", Payload: []byte("will"), QoS: 1, Expiry: mqtt.Some[uint32](0)}
+			})
+			arrives := func(payload string) {
+				t.Helper()
+				synctest.Wait()
+				if n := s.b.metrics.dropExpired.Load(); n > 0 {
+					t.Fatalf("%q has expired for %d connected subscribers", payload, n)
+				}
+				for _, c := range connected {
+					c.receive("a", payload)
+				}
+			}
+			for qos := range byte(3) {
+				p.send(expires(retain("a", fmt.Sprint(qos), qos, uint16(qos)), 0))
+				arrives(fmt.Sprint(qos))
+			}
+			p.cut()
+			arrives("will")
+
+			time.Sleep(time.Second)
+			absent = s.resume(v, "absent", true, lasting)
+			absent.sub("a", 1)
+			absent.silent()
 		})
 	})
 }

@@ -331,7 +331,7 @@ func (c *conn) message(grant *auth.Grant, p *mqtt.Publish, size int) (handed fun
 		}
 	}
 	if s, ok := p.Expiry.Get(); ok {
-		c.work.message.Expires = c.b.cfg.Now().Add(time.Duration(s) * time.Second)
+		c.work.message.Expires = c.b.cfg.Now().Add(messageLifetime(s))
 	}
 	if n.answer != (topic.Name{}) {
 		return nil, c.ask(grant, n.answer)
@@ -342,6 +342,12 @@ func (c *conn) message(grant *auth.Grant, p *mqtt.Publish, size int) (handed fun
 	}
 	c.block()
 	return c.b.admit(c.ctx, grant, &c.work.message)
+}
+
+// messageLifetime returns how long a message with a Message Expiry Interval lives. It is at least a second, because
+// every delivery takes some time: an interval of 0 would be over before even a connected subscriber has the message.
+func messageLifetime(interval uint32) time.Duration {
+	return time.Duration(max(interval, 1)) * time.Second
 }
 
 // compose makes the message in work.

@@ -23,7 +23,7 @@ func willLifetime(expiry mqtt.Opt[uint32]) time.Time {
 	if !ok {
 		return time.Time{}
 	}
-	return time.Unix(int64(s), 0)
+	return time.Unix(0, 0).Add(messageLifetime(s))
 }
 
 // letGo lets go of the session of a connection that has ended, and sees to its will.
