@@ -423,13 +423,9 @@ func TestReauthenticateReplaces(t *testing.T) {
 		c.expectAuth(mqtt.ContinueAuthentication, "asking")
 		c.send(further("secret-brief"))
 		c.expectAuth(mqtt.Success, "asking")
-		w.mem.mu.Lock()
-		for _, s := range w.mem.sessions {
-			if len(s.subs) != 1 {
-				t.Errorf("%d subscriptions are left, 1 is allowed", len(s.subs))
-			}
+		if subs := &w.b.allConns()[0].subs; !subs.isSuspended(filter("a")) || subs.isSuspended(filter("b")) {
+			t.Error("a must be suspended, and b must not")
 		}
-		w.mem.mu.Unlock()
 		p := w.connect(mqtt.V5, "p", func(p *mqtt.Connect) { as(p, testOrg, "v") })
 		p.publish("a", "no")
 		p.publish("b", "yes")

@@ -12,7 +12,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
 // changesPause is the longest pause before listening to changes again. What
@@ -131,27 +130,11 @@ func revoked(err error) ending {
 }
 
 // adopt brings the connection in line with its grant: it ends when the credential
-// does, and loses the subscriptions that the grant does not allow.
+// does, and only the subscriptions that the grant allows get messages.
 func (c *conn) adopt() error {
 	c.turn.Lock()
 	defer c.turn.Unlock()
 	grant := c.grant.Load() // the newest, in whatever order adopters come
 	c.limitLife(grant.Ref().Expires)
-	for k, s := range c.subs.of {
-		if grant.AllowFilter(s.Filter) == nil {
-			continue
-		}
-		if _, err := c.sess.Unsubscribe(c.ctx, s.Filter, s.Group); err != nil {
-			return err
-		}
-		c.subs.remove(k)
-		c.subs.formerSubs = true
-		c.log().Info("subscription withdrawn", "topic", topic.Clip(s.Filter.String()))
-		const reason = "the client's permissions have changed: the subscription is withdrawn"
-		c.show(Decided{On: OnSubscribe, Refused: true, Topic: s.Filter.String(), Inside: s.Filter.String(), Reason: reason})
-		if c.b.cfg.Refusals != nil {
-			c.record(auth.Subscribe, s.Filter.String(), reason+"; the client must subscribe again once it has the right")
-		}
-	}
-	return c.renewRecipient(grant)
+	return c.applyGrant(grant)
 }

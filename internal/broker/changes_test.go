@@ -80,14 +80,7 @@ func TestFewerRights(t *testing.T) {
 			f := filter("b")
 			u.spec.Rules = []auth.Rule{{Action: auth.Subscribe, Filter: f}, {Action: auth.Receive, Filter: f}}
 		})
-		eventually(t, "the subscription is withdrawn", func() bool {
-			w.mem.mu.Lock()
-			defer w.mem.mu.Unlock()
-			for _, s := range w.mem.sessions {
-				return len(s.subs) == 1
-			}
-			return false
-		})
+		eventually(t, "the subscription is suspended", func() bool { return w.b.allConns()[0].subs.isSuspended(filter("a")) })
 		p := w.connect(v, "p", func(p *mqtt.Connect) { as(p, testOrg, "v") })
 		p.publish("a", "no")
 		p.publish("b", "yes")

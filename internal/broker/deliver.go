@@ -100,9 +100,18 @@ func (c *conn) sendVolatileLocked(m *engine.Message, d *engine.Delivery) {
 		c.out.inflight.put(id, outgoing{offset: d.Ticket, qos: d.QoS})
 		return
 	}
+	c.settleUnsentLocked(m, d)
+}
+
+// settleUnsentLocked acknowledges the ticket of a message that is not sent, if it has one.
+func (c *conn) settleUnsentLocked(m *engine.Message, d *engine.Delivery) {
+	if d.Ticket == 0 {
+		return
+	}
 	// The engine gives a message to another member if the session ends or has lost the right to it.
-	recalled := c.out.end != nil || d.QoS == 1 && !c.grant.Load().Takes(m.From, m.Topic)
-	if d.Ticket != 0 && !recalled {
+	forbidden := !c.grant.Load().Takes(m.From, m.Topic) || c.subs.withholds(m.Topic)
+	recalled := c.out.end != nil || d.QoS == 1 && forbidden
+	if !recalled {
 		c.sess.Ack(d.Ticket)
 	}
 }
@@ -137,6 +146,9 @@ func (c *conn) writeLocked(m *engine.Message, d *engine.Delivery, id uint16, dup
 		c.b.metrics.dropDenied.Add(1)
 		c.out.withheld++
 		c.showWithheld(grant, m.Topic, "the client may not receive this topic")
+		return false
+	}
+	if c.withholdSuspendedLocked(m) {
 		return false
 	}
 	s := mqtt.Shared{Topic: grant.Present(m.Topic), Payload: grant.Payload(m.From, m.Topic, m.Payload), Carried: m.Properties}

@@ -74,7 +74,7 @@ func (b *Broker) SendDirect(ctx context.Context, m Direct) (Outcome, error) {
 		if m.To.Client != "" && c.client() != m.To.Client {
 			continue
 		}
-		if !c.wasAccepted() || c.ending.Load() || !c.grant.Load().Receives(m.Topic) {
+		if !c.wasAccepted() || c.ending.Load() || !c.grant.Load().Receives(m.Topic) || c.subs.withholds(m.Topic) {
 			continue
 		}
 		d, subscribed := c.directDelivery(&m)
@@ -94,7 +94,7 @@ func (c *conn) directDelivery(m *Direct) (d engine.Delivery, subscribed bool) {
 	c.turn.Lock()
 	defer c.turn.Unlock()
 	for _, s := range c.subs.of {
-		if !m.To.takes(s.Filter, m.Topic) {
+		if !m.To.takes(s.Filter, m.Topic) || c.subs.isSuspended(s.Filter) {
 			continue
 		}
 		subscribed = true

@@ -139,7 +139,7 @@ func (c *conn) writeDirect(ctx context.Context, m *Direct, d engine.Delivery) (*
 	grant := c.grant.Load()
 	if !c.writeLocked(m.message(grant), &d, packet, false) {
 		expired := !m.Expires.IsZero() && !c.b.cfg.Now().Before(m.Expires)
-		if expired || c.grant.Load() != grant || !grant.Receives(m.Topic) {
+		if expired || c.grant.Load() != grant || !grant.Receives(m.Topic) || c.subs.withholds(m.Topic) {
 			return nil, NotSent
 		}
 		return nil, TooLarge

@@ -39,6 +39,14 @@ func VerdictOf(grant *auth.Grant, name topic.Name) Verdict {
 	return Allowed
 }
 
+// verdict is VerdictOf for a connection, whose subscriptions may be suspended.
+func (c *conn) verdict(name topic.Name) Verdict {
+	if c.subs.withholds(name) {
+		return Withheld
+	}
+	return VerdictOf(c.grant.Load(), name)
+}
+
 // A Throughput is what a connection has carried in one direction. Bytes are those of all its packets.
 type Throughput struct {
 	Total  Carried // since it connected
@@ -102,7 +110,7 @@ func (b *Broker) InspectClients(_ context.Context, q Inquiry) ([]ClientState, er
 			continue
 		}
 		if q.Topic != nil {
-			state.Verdict = VerdictOf(c.grant.Load(), *q.Topic)
+			state.Verdict = c.verdict(*q.Topic)
 		}
 		all = append(all, state)
 	}

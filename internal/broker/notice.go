@@ -30,7 +30,7 @@ func (c *conn) notice(a auth.Action, topic string, err error) bool {
 	if m == nil {
 		return false
 	}
-	if _, listens := c.subs.of[subKey{filter: m.Topic.String()}]; !listens {
+	if _, listens := c.subs.of[subKey{filter: m.Topic.String()}]; !listens || c.subs.withholds(m.Topic) {
 		return false
 	}
 	c.block()

@@ -38,7 +38,7 @@ func (c *conn) describe(r engine.Recipient, grant *auth.Grant, subs iter.Seq[eng
 		if shared {
 			r.Window = c.window
 		}
-		if r.Rights == nil && (shared || queued) && !grant.TakesAll(sub.Filter) {
+		if r.Rights == nil && (shared || queued) && (!grant.MaySubscribe(sub.Filter) || !grant.TakesAll(sub.Filter)) {
 			r.Rights = grant.Reception()
 		}
 	}

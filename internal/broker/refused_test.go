@@ -103,8 +103,8 @@ func (e *fullDisk) Claim(ctx context.Context, k engine.Claim) (engine.Claimed, e
 	return e.Engine.Claim(ctx, k)
 }
 
-// MQTT cannot tell a client that a subscription has ended, so its owner must be able to find out.
-func TestWithdrawnSubscriptionIsARefusal(t *testing.T) {
+// MQTT cannot tell a client that a subscription is suspended, so its owner must be able to find out.
+func TestSuspendedSubscriptionIsARefusal(t *testing.T) {
 	log := refusal.NewLog(nil)
 	bubble(t, func(c *Config) { c.Refusals = log }, func(t *testing.T, w *world) {
 		w.connect(mqtt.V5, "c", nil).sub("cmd/#", 1)

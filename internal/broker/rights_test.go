@@ -13,7 +13,7 @@ import (
 )
 
 // What an API key may do changes while it is connected: a subscription that its
-// role does not allow any more is withdrawn, what its resource groups do not reach
+// role does not allow any more is suspended, what its resource groups do not reach
 // is not delivered, and with the last right the connection goes.
 func TestRightsOfAConnectedKey(t *testing.T) {
 	testtier.Mark(t, testtier.Timed)
@@ -53,8 +53,6 @@ func TestRightsOfAConnectedKey(t *testing.T) {
 	set(records.Application{Permissions: []string{rbac.CommandReceive.String()}})
 	says("events are not for it")
 	set(records.Application{})
-	says("and the subscription is gone")
-	key.sub(events, 0)
 	says("third")
 	key.receive("iot-2/type/t/id/one/evt/e/fmt/json", "third")
 

@@ -200,7 +200,7 @@ func TestTakeover(t *testing.T) {
 	})
 }
 
-// What a resumed session may no longer subscribe to is withdrawn.
+// What a resumed session may no longer subscribe to is suspended.
 func TestResumeWithFewerRights(t *testing.T) {
 	w := start(t, nil)
 	c := w.resume(mqtt.V5, "c", false, lasting)

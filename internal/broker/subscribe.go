@@ -28,6 +28,9 @@ type subscriptions struct {
 	recipient  *engine.Recipient // what the engine was told last; nil: nothing
 	formerSubs bool              // the queue may have messages of subscriptions that are gone
 
+	grant      *auth.Grant                     // that the suspension follows from
+	suspension atomic.Pointer[auth.Suspension] // nil: all are allowed; see suspend.go
+
 	// For those who cannot wait for the turn: how many there are, and how many below $SYS.
 	count, sys atomic.Int32
 }
@@ -37,6 +40,7 @@ func (s *subscriptions) put(sub engine.Subscription) {
 	if _, known := s.of[k]; !known {
 		s.bytes += k.size()
 		s.tally(k, 1)
+		s.suspension.Load().Add(sub.Filter)
 	}
 	if s.of == nil {
 		s.of = map[subKey]engine.Subscription{}
@@ -45,10 +49,11 @@ func (s *subscriptions) put(sub engine.Subscription) {
 }
 
 func (s *subscriptions) remove(k subKey) {
-	if _, known := s.of[k]; known {
+	if sub, known := s.of[k]; known {
 		s.bytes -= k.size()
 		delete(s.of, k)
 		s.tally(k, -1)
+		s.suspension.Load().Remove(sub.Filter)
 	}
 }
 
@@ -197,6 +202,10 @@ func (c *conn) subscribeAll(p *mqtt.Subscribe, ack *mqtt.Suback) ([]retainedJob,
 	c.turn.Lock()
 	defer c.turn.Unlock()
 	grant := c.grant.Load() // under turn: whoever adopts a narrower one comes before or after
+	// A subscription that this grant allows must not be suspended under the previous one.
+	if err := c.applyGrant(grant); err != nil {
+		return nil, err
+	}
 	limits := c.limits.Load()
 	most := limits.Get(quota.ClientSubscriptions)
 	var subs []engine.Subscription

@@ -74,7 +74,9 @@ func (c *conn) tellResumed(subs []engine.Subscription) {
 		return
 	}
 	for _, s := range subs {
-		c.tellSubscribed(Use{Topic: s.Filter.String(), Resumed: s.QoS > 0})
+		if !c.subs.isSuspended(s.Filter) {
+			c.tellSubscribed(Use{Topic: s.Filter.String(), Resumed: s.QoS > 0})
+		}
 	}
 }
 
@@ -108,8 +110,10 @@ func (b *Broker) Retell(open func(Connect)) {
 			if !c.ending.Load() {
 				open(c.fact(false))
 				c.subs.told = 0
-				for k := range c.subs.of {
-					c.tellSubscribed(Use{Topic: k.filter})
+				for f := range c.subs.filters {
+					if !c.subs.isSuspended(f) {
+						c.tellSubscribed(Use{Topic: f.String()})
+					}
 				}
 			}
 			c.turn.Unlock()

@@ -36,6 +36,8 @@ func (o *outbound) kept() int { return o.waiting + o.attachedBytes }
 func (c *conn) deliverLocked(m *engine.Message, d engine.Delivery) {
 	o := &c.out
 	switch {
+	case c.withholdSuspendedLocked(m): // it must not wait until the right is back
+		c.settleUnsentLocked(m, &d)
 	case o.hold > 0 || o.retained > 0 || c.pausedLocked():
 		c.keepLocked(&o.held, m, d)
 	case d.QoS == 0 && len(o.pendingQoS0) == 0 && c.hasRoomLocked():

@@ -360,10 +360,15 @@ func (g *Grant) AllowFilter(f topic.Filter) error {
 	if err := g.aws.checkSubscribe(f); err != nil {
 		return err
 	}
-	if g.mine(f.String()) && g.rules[Subscribe].allowsFilter(f) && g.isNamed(f) {
+	if g.MaySubscribe(f) {
 		return nil
 	}
 	return errs.E(errs.Denied, "not allowed to subscribe to %q", topic.Clip(g.present(f.String())))
+}
+
+// MaySubscribe is AllowFilter without a reason.
+func (g *Grant) MaySubscribe(f topic.Filter) bool {
+	return g.mine(f.String()) && g.rules[Subscribe].allowsFilter(f) && g.isNamed(f) && g.aws.checkSubscribe(f) == nil
 }
 
 // isNamed reports whether f has a name where it must.

@@ -13,17 +13,35 @@ type Reception struct {
 	Rules     []Rule        `cbor:",omitempty"`
 	PerDevice []DeviceRules `cbor:",omitempty"`
 	AWS       *AWS          `cbor:",omitempty"`
+	// Subscribing decides which subscriptions are suspended. If it is nil, as from release 0.18, none is.
+	Subscribing *SubscribeRights `cbor:",omitempty"`
+}
+
+// SubscribeRights are the part of a grant that decides which filters its client may subscribe to.
+type SubscribeRights struct {
+	Rules []Rule `cbor:",omitempty"`
+	Named int    `cbor:",omitempty"` // see Spec
 }
 
 // Reception returns the grant's rights to receive.
 func (g *Grant) Reception() *Reception {
-	return &Reception{Rules: g.ordinaryRules(Receive), PerDevice: g.perDevice, AWS: g.aws}
+	subscribing := &SubscribeRights{Rules: g.ordinaryRules(Subscribe), Named: g.named}
+	return &Reception{Rules: g.ordinaryRules(Receive), PerDevice: g.perDevice, AWS: g.aws, Subscribing: subscribing}
 }
 
-// Grant returns a grant with the same rights to receive as r. It must not be used for anything else.
+// Grant returns a grant with the same rights to receive as r, and to subscribe if r has those. It must not be used for anything else.
 func (r *Reception) Grant() *Grant {
-	rules := slices.DeleteFunc(slices.Clone(r.Rules), func(rule Rule) bool { return rule.Action != Receive })
-	return NewGrant(Spec{Rules: rules, PerDevice: r.PerDevice, AWS: r.AWS})
+	spec := Spec{Rules: rulesOf(Receive, r.Rules), PerDevice: r.PerDevice, AWS: r.AWS}
+	if r.Subscribing != nil {
+		spec.Rules = append(spec.Rules, rulesOf(Subscribe, r.Subscribing.Rules)...)
+		spec.Named = r.Subscribing.Named
+	}
+	return NewGrant(spec)
+}
+
+// rulesOf returns a copy of the rules that are about an action.
+func rulesOf(a Action, rules []Rule) []Rule {
+	return slices.DeleteFunc(slices.Clone(rules), func(rule Rule) bool { return rule.Action != a })
 }
 
 // Same reports whether two Receptions, which may be nil, are known to allow the same. It is quick for sets
@@ -32,8 +50,24 @@ func (r *Reception) Same(other *Reception) bool {
 	if r == nil || other == nil {
 		return r == other
 	}
-	sameAWS := (r.AWS == nil) == (other.AWS == nil) && (r.AWS == nil || r.AWS.Backend == other.AWS.Backend)
-	return sameAWS && slices.Equal(r.Rules, other.Rules) && slices.EqualFunc(r.PerDevice, other.PerDevice, sameDeviceRules)
+	if !sameAWS(r.AWS, other.AWS) || !sameSubscribeRights(r.Subscribing, other.Subscribing) {
+		return false
+	}
+	return slices.Equal(r.Rules, other.Rules) && slices.EqualFunc(r.PerDevice, other.PerDevice, sameDeviceRules)
+}
+
+func sameAWS(a, b *AWS) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return a.Backend == b.Backend && a.Things == b.Things && slices.Equal(a.Ingest, b.Ingest)
+}
+
+func sameSubscribeRights(a, b *SubscribeRights) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return a.Named == b.Named && slices.Equal(a.Rules, b.Rules)
 }
 
 func sameDeviceRules(a, b DeviceRules) bool {

@@ -120,7 +120,7 @@ func (s *Service) judge(ctx context.Context, org auth.OrgID, name topic.Name, su
 		r := Receiver{Client: newClient(sub.Session), Subscription: sub.Subscription, Predicted: !known}
 		r.Client.Connected = sub.Connected
 		if !known {
-			verdict, err = s.predict(ctx, r.Client, name)
+			verdict, err = s.predict(ctx, r.Client, sub.Subscription.Filter, name)
 			if err != nil {
 				return nil, err
 			}
@@ -134,10 +134,13 @@ func (s *Service) judge(ctx context.Context, org auth.OrgID, name topic.Name, su
 // lockedOut is the verdict about a client that would get no grant at all.
 const lockedOut broker.Verdict = 0
 
-func (s *Service) predict(ctx context.Context, c Client, name topic.Name) (broker.Verdict, error) {
+func (s *Service) predict(ctx context.Context, c Client, f topic.Filter, name topic.Name) (broker.Verdict, error) {
 	grant, err := s.cfg.ExpectedGrant(ctx, c.Who, c.ClientID)
 	if err != nil || grant == nil {
 		return lockedOut, err
+	}
+	if !grant.MaySubscribe(f) {
+		return broker.Withheld, nil // the subscription is suspended
 	}
 	return broker.VerdictOf(grant, name), nil
 }

@@ -9,8 +9,8 @@ import (
 // A Recipient describes the client behind a session, so that the engine gives it only messages that it can accept.
 // The zero Recipient accepts everything. It is not a security check: a broker checks its own grant before it sends.
 type Recipient struct {
-	// Rights, unless nil, say which messages the client may receive. Others take no room in its
-	// queue, and a shared subscription gives them to another member.
+	// Rights, unless nil, say which messages the client may receive, and which of its subscriptions are suspended.
+	// Other messages take no room in its queue, and a shared subscription gives them to another member.
 	Rights *auth.Reception `cbor:",omitempty"`
 	// OrgGroups makes the session's shared subscriptions those of the whole organisation.
 	// Otherwise it shares only with sessions of the same owner.

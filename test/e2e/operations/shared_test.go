@@ -3,6 +3,7 @@ package operations
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 
 	keepmq "github.com/keepmq/keepmq/client"
@@ -41,6 +42,14 @@ func (x peer) getsNoMore() {
 	x.gets("end", "1")
 }
 
+// awaitSuspension waits until the owner is told that a subscription of a user is suspended.
+func (p plant) awaitSuspension(user string) {
+	p.t.Helper()
+	require.Eventually(p.t, 2*server.StartTime, "the suspension", func() bool {
+		return strings.Contains(p.prints("", "explain", "refusals", "user:"+user), "the subscription is suspended")
+	})
+}
+
 // A worker that never acknowledges holds jobs, however its session ends (eclipse-mosquitto/mosquitto#2662).
 func TestJobsOutliveTheirWorker(t *testing.T) {
 	withAndWithoutPartitions(t, func(p plant) {
@@ -54,9 +63,9 @@ func TestJobsOutliveTheirWorker(t *testing.T) {
 				worker.Abort() // until then, it may acknowledge what it was sent
 			},
 		}
-		endings["withdrawn"] = func(name string, worker peer) {
+		endings["suspended"] = func(name string, worker peer) {
 			p.prints("", "user", "set", name, "--rule", "allow read other/#")
-			require.Eventually(p.t, 2*server.StartTime, "the end of the subscription", func() bool { return len(p.clientDetail(name).Subscriptions) == 0 })
+			p.awaitSuspension(name)
 			worker.Abort()
 		}
 		for how, end := range endings {
@@ -78,7 +87,7 @@ func TestJobsOutliveTheirWorker(t *testing.T) {
 	})
 }
 
-// A worker that has lost its subscription comes back before its jobs have moved.
+// A worker that has lost the right to its subscription comes back before its jobs have moved.
 func TestJobsLeaveAFormerWorker(t *testing.T) {
 	withAndWithoutPartitions(t, func(p plant) {
 		login := persistent(p.user(object{"name": "former"}), "former")
@@ -87,10 +96,31 @@ func TestJobsLeaveAFormerWorker(t *testing.T) {
 		p.dial(p.user(object{"name": "boss"})).sendJobs(30)
 		healthy := p.dial(p.user(object{"name": "healthy"}), jobsFilter, "end")
 		p.prints("", "user", "set", "former", "--rule", "allow read other/#")
-		require.Eventually(p.t, 2*server.StartTime, "the end of the subscription", func() bool { return len(p.clientDetail("former").Subscriptions) == 0 })
+		p.awaitSuspension("former")
 		p.dial(login)
 		healthy.getsJobs(30)
 		healthy.getsNoMore()
+	})
+}
+
+// A rule that is wrong for a moment costs an offline session only the messages of that moment.
+func TestSubscriptionOutlivesWrongRule(t *testing.T) {
+	withAndWithoutPartitions(t, func(p plant) {
+		meter := p.dial(p.user(object{"name": "meter"}))
+		login := persistent(p.user(object{"name": "ann"}), "phone")
+		phone := p.dial(login, "hall/#")
+		p.prints("", "user", "set", "ann", "--rule", "allow receive #")
+		p.awaitSuspension("ann")
+		phone.Abort()
+		require.OK(p.t, meter.send("hall/gap"))
+		require.Eventually(p.t, 2*server.StartTime, "an empty queue", func() bool { return p.queues()["phone"].Messages == 0 })
+
+		p.prints("", "user", "set", "ann", "--rule", "allow read #")
+		require.Eventually(p.t, 2*server.StartTime, "a queued message", func() bool {
+			require.OK(p.t, meter.send("hall/after"))
+			return p.queues()["phone"].Messages > 0
+		})
+		p.dial(login).gets("hall/after", "1")
 	})
 }
 

@@ -6,7 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/test/framework/server"
 )
 
 // A house is a plain organisation.
@@ -191,7 +193,8 @@ func TestInflightResendIgnoresChangedACL(t *testing.T) {
 }
 
 // A right that was taken away while a client was absent is gone when its session
-// goes on: its subscription shows nothing, and it publishes nothing.
+// goes on: its subscription shows nothing, and it publishes nothing. When the right is
+// back, the subscription shows only what is published from then on.
 func TestSessionResumeWithStaleRights(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -201,8 +204,9 @@ func TestSessionResumeWithStaleRights(t *testing.T) {
 	reader.subscribe(1, "secret/#", "open/#")
 	reader.nc.NetConn().Close()
 	h.rule("ann", "allow subscribe open/#", "allow receive open/#")
-	back := s.connect(t, lasting(ann.packet()))
 	writer := s.connect(t, bob.packet())
+	writer.publish("secret/0", "secret", false)
+	back := s.connect(t, lasting(ann.packet()))
 	writer.publish("secret/1", "secret", false)
 	writer.publish("open/1", "open", false)
 	eventuallyGets(t, back, "open")
@@ -213,9 +217,16 @@ func TestSessionResumeWithStaleRights(t *testing.T) {
 		t.Errorf("publish: %v", code)
 	}
 	h.rule("ann", "allow subscribe #", "allow receive #")
-	writer.publish("secret/2", "secret", false)
-	for _, m := range back.ping() {
-		t.Errorf("%s: the subscription came back with the right", m.Topic)
+	var got []*mqtt.Publish
+	require.Eventually(t, server.StartTime, "a message for the subscription", func() bool {
+		writer.publish("secret/2", "allowed", false)
+		got = back.ping()
+		return len(got) > 0
+	})
+	for _, m := range got {
+		if string(m.Topic) != "secret/2" {
+			t.Errorf("%s was published without the right, and is sent afterwards", m.Topic)
+		}
 	}
 }
 

@@ -147,7 +147,7 @@ func (g *group) choose(m *engine.Message, from *session) (*member, standing) {
 func (one *member) standing(m *engine.Message) (standing, int64) {
 	s, r := one.s, one.s.recipient.Load()
 	var base standing
-	switch r.permits(m.From, m.Topic) {
+	switch r.permitsMember(one.filter, m) {
 	case forbidden:
 		return memberUnable, 0
 	case doubtful:

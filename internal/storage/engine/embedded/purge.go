@@ -12,6 +12,9 @@ import (
 // A queue may hold messages that its session may no longer receive. Those that came through a group go to another
 // member. The others are removed only from a queue that is at least half full, so that a rule which is wrong for a
 // minute does not destroy a backlog. A barred session keeps them, because no new message needs their room.
+//
+// Messages that were queued only because the rights were in doubt are no backlog. They are removed as soon
+// as the answer forbids them, or the client would get them when the right is back.
 
 // purgeChunk is how many entries are opened in one step of the loop.
 const purgeChunk = 128
@@ -70,6 +73,14 @@ func (l *loop) purgeIfDue(s *session) {
 	l.e.sweeper.addTask(p)
 }
 
+// purgeDoubtful starts the removal of the forbidden messages that a session has queued while it waited for its rights.
+func (l *loop) purgeDoubtful(s *session) {
+	r := s.recipient.Load()
+	if r.restricts() && s.doubtedFrom < s.cursor.next {
+		l.e.sweeper.addTask(&purge{s: s, answer: r, from: s.doubtedFrom, upto: s.cursor.next - 1})
+	}
+}
+
 // noteStranded remembers that the session has forbidden messages of a group in which no member can take them now.
 // The note is not stored, because the queue is searched again when its rights are set after a restart.
 func (s *session) noteStranded(key groupKey) {
@@ -113,6 +124,8 @@ type purge struct {
 	all        bool // not only those of groups
 	from, upto engine.Offset
 	notBefore  time.Time
+	// answer, unless nil, makes it a task of purgeDoubtful. These rights decide, even if the session has others by now.
+	answer *recipient
 }
 
 func (p *purge) step(ctx context.Context) (progress, error) {
@@ -130,7 +143,7 @@ func (p *purge) step(ctx context.Context) (progress, error) {
 		default:
 			outcome, err = p.run(l)
 		}
-		if outcome == taskDone && err == nil {
+		if outcome == taskDone && err == nil && p.answer == nil {
 			p.s.purging = false
 			l.touch(p.s) // its rights may have changed again
 		}
@@ -175,6 +188,10 @@ func (p *purge) run(l *loop) (outcome progress, err error) {
 
 // check removes the entry that a walk is at if it is forbidden. It reports false if that has to wait.
 func (p *purge) check(l *loop, h *handover, w *walk) (done bool, _ error) {
+	if p.answer != nil {
+		err := p.checkDoubtful(l, w)
+		return err == nil, err
+	}
 	s, entry := p.s, &w.entry
 	if entry.released || s.isRemoved(w.offset) || !p.all && !entry.shared {
 		return true, nil
@@ -207,4 +224,21 @@ func (p *purge) check(l *loop, h *handover, w *walk) (done bool, _ error) {
 	}
 	l.erase(s, w.offset, entry.meta)
 	return true, nil
+}
+
+// checkDoubtful removes the entry that a walk is at if the answer forbids it. That is no drop, because the message was
+// published without the right. An entry of a group is left, so that another member can get it.
+func (p *purge) checkDoubtful(l *loop, w *walk) error {
+	s, entry := p.s, &w.entry
+	if entry.released || entry.shared || s.isRemoved(w.offset) {
+		return nil
+	}
+	m, err := s.o.open(context.Background(), l.e.db, entry)
+	if err != nil {
+		return err
+	}
+	if p.answer.permits(m.From, m.Topic) == forbidden && s.withdraw(w.offset, entry.qos) {
+		l.erase(s, w.offset, entry.meta)
+	}
+	return nil
 }

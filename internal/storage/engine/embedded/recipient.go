@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
-// A recipient is an engine.Recipient as publishers read it. It is immutable; the loop replaces it.
+// A recipient is an engine.Recipient as publishers read it. The loop replaces it, and changes only its suspension.
 // A session without one accepts every message.
 type recipient struct {
 	rights  *auth.Grant // nil: everything that the session subscribes to
@@ -17,6 +17,9 @@ type recipient struct {
 	doubted bool        // the rights may have changed
 	window  int64
 	stalled bool
+
+	suspends   bool             // the rights include those to subscribe
+	suspension *auth.Suspension // nil: the rights allow all subscriptions
 }
 
 // A permission says whether a session may receive a message.
@@ -32,13 +35,32 @@ const (
 
 // permits decides about the message of a sender on a topic. r may be nil.
 func (r *recipient) permits(from auth.Principal, name topic.Name) permission {
-	switch {
-	case r == nil, r.rights == nil, r.rights.Takes(from, name):
+	if !r.restricts() || r.rights.Takes(from, name) && !r.suspension.Withholds(name) {
 		return allowed
-	case r.doubted:
+	}
+	return r.refusal()
+}
+
+// permitsMember is permits for a shared subscription with filter f. A suspended one takes no
+// share, even if the session may get the topic through another subscription.
+func (r *recipient) permitsMember(f topic.Filter, m *engine.Message) permission {
+	if r.restricts() && r.suspension.Has(f) {
+		return r.refusal()
+	}
+	return r.permits(m.From, m.Topic)
+}
+
+// refusal returns the permission of a message that the rights do not allow.
+func (r *recipient) refusal() permission {
+	if r.doubted {
 		return doubtful
 	}
 	return forbidden
+}
+
+// rightsOnly returns a recipient with the same rights, and nothing that describes a connection.
+func (r *recipient) rightsOnly() *recipient {
+	return &recipient{rights: r.rights, suspends: r.suspends, suspension: r.suspension}
 }
 
 // restricts reports whether there are messages that the session may not receive. r may be nil.
@@ -51,6 +73,7 @@ func newRecipient(r engine.Recipient) *recipient {
 	made := &recipient{window: int64(r.Window), stalled: r.Stalled}
 	if r.Rights != nil {
 		made.rights = r.Rights.Grant()
+		made.suspends = r.Rights.Subscribing != nil
 		made.barred = len(r.Rights.Rules)+len(r.Rights.PerDevice) == 0
 	}
 	return made
@@ -82,7 +105,7 @@ func (c *settingRecipient) run(l *loop) {
 // setRecipient puts a recipient into effect, and handles the messages that the session got under earlier rights.
 func (l *loop) setRecipient(s *session, to *recipient, orgGroups bool) {
 	wasBarred := s.isBarred()
-	s.recipient.Store(to)
+	s.storeRecipient(to)
 	regrouped := l.regroup(s, orgGroups)
 	if s.persistent && (regrouped || wasBarred != s.isBarred()) {
 		l.store(s)
@@ -97,6 +120,34 @@ func (l *loop) setRecipient(s *session, to *recipient, orgGroups bool) {
 	l.purgeIfDue(s)
 }
 
+// storeRecipient finds the subscriptions that a new recipient suspends, and shows it to publishers. r may be nil.
+func (s *session) storeRecipient(r *recipient) {
+	if r != nil && r.suspends {
+		r.suspension = r.rights.Suspension(s.subs.filters)
+	}
+	s.recipient.Store(r)
+}
+
+// noteSubscribed updates the suspension for a subscription that was added. That may itself be
+// suspended, because a cluster repeats a clean session's subscriptions to a new leader.
+func (s *session) noteSubscribed(f topic.Filter) {
+	r := s.recipient.Load()
+	switch {
+	case r == nil || !r.suspends:
+	case r.suspension != nil:
+		r.suspension.Add(f)
+	case !r.rights.MaySubscribe(f):
+		s.storeRecipient(new(*r))
+	}
+}
+
+// noteUnsubscribed updates the suspension for a subscription that was removed.
+func (s *session) noteUnsubscribed(f topic.Filter) {
+	if r := s.recipient.Load(); r != nil {
+		r.suspension.Remove(f)
+	}
+}
+
 func (s *session) isBarred() bool {
 	r := s.recipient.Load()
 	return r != nil && r.barred
@@ -105,7 +156,9 @@ func (s *session) isBarred() bool {
 // doubt notes that the session's rights may have changed.
 func (s *session) doubt() {
 	if r := s.recipient.Load(); r.restricts() && !r.doubted {
-		s.recipient.Store(&recipient{rights: r.rights, barred: r.barred, doubted: true, window: r.window})
+		doubted := r.rightsOnly()
+		doubted.barred, doubted.doubted, doubted.window = r.barred, true, r.window
+		s.recipient.Store(doubted)
 	}
 }
 
@@ -117,7 +170,9 @@ func (s *session) resetRecipient() {
 		s.recipient.Store(nil)
 		return
 	}
-	s.recipient.Store(&recipient{rights: r.rights, doubted: true})
+	doubted := r.rightsOnly()
+	doubted.doubted = true
+	s.recipient.Store(doubted)
 }
 
 // shares reports whether the session has a shared subscription.
@@ -130,10 +185,14 @@ func (s *session) shares() bool {
 	return false
 }
 
-// takesAll reports whether rights allow every message that the session would queue, or take from a group.
-func (s *session) takesAll(rights *auth.Grant) bool {
+// takesAll reports whether the rights of r allow every message that the session would queue, or take from a group.
+func (s *session) takesAll(r *recipient) bool {
 	for sub := range s.subs.all {
-		if (sub.qos > 0 || sub.group != nil) && !rights.TakesAll(sub.filter) {
+		if sub.qos == 0 && sub.group == nil {
+			continue
+		}
+		suspended := r.suspends && !r.rights.MaySubscribe(sub.filter)
+		if suspended || !r.rights.TakesAll(sub.filter) {
 			return false
 		}
 	}

@@ -93,6 +93,7 @@ func (c rightsChange) run(l *loop) {
 // doubtRights schedules a query of a session's rights, for as soon as nobody holds the session.
 func (l *loop) doubtRights(s *session) {
 	f := l.e.rights
+	s.doubtedFrom = s.cursor.next
 	switch {
 	case !s.persistent || s.id.Owner.Kind == auth.System || s.rightsState == rightsWaiting:
 		return
@@ -209,13 +210,14 @@ func (l *loop) applyAnswer(a answer) {
 	if next != nil && !next.barred && len(s.groups) > 0 {
 		orgGroups = a.orgGroups
 	}
-	if next == nil && last.restricts() && !last.barred {
-		next = &recipient{rights: last.rights}
+	if next == nil && last.restricts() && (!last.barred || last.suspension != nil) {
+		next = last.rightsOnly()
 	}
 	// The backlog may be from subscriptions that are gone.
 	mayHoldForbidden := s.hasLeftGroup() || s.unchecked && s.cursor.count > 0
-	if !next.restricts() || !mayHoldForbidden && s.takesAll(next.rights) {
+	if !next.restricts() || !mayHoldForbidden && s.takesAll(next) {
 		next = nil // this saves publishers the check
 	}
 	l.setRecipient(s, next, orgGroups)
+	l.purgeDoubtful(s)
 }

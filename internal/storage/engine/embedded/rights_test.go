@@ -62,6 +62,12 @@ func allowing(filters ...string) *engine.Recipient {
 	return &engine.Recipient{Rights: rights}
 }
 
+// suspended takes all rights to subscribe from a recipient.
+func suspended(r *engine.Recipient) *engine.Recipient {
+	r.Rights.Subscribing = new(auth.SubscribeRights)
+	return r
+}
+
 func (r *absentRights) set(answer *engine.Recipient, failure error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -125,6 +131,36 @@ func TestRightsOfAbsentClient(t *testing.T) {
 			r.set(allowing("#"), nil)
 			time.Sleep(time.Minute)
 			r.want("plant")
+		},
+		"what is queued while the answer is late goes if the right is still missing": func(r *absentRights) {
+			r.change(allowing("guest"), nil)
+			r.change(nil, away)
+			r.publish("plant", 1)
+			r.set(allowing("guest"), nil)
+			time.Sleep(time.Minute)
+			r.change(allowing("#"), nil)
+			r.want()
+		},
+		"a suspended subscription keeps nothing that is published between a restart and the answer": func(r *absentRights) {
+			r.change(suspended(allowing("#")), nil)
+			require.OK(r.t, r.e.Close())
+			r.set(nil, away)
+			r.open()
+			r.publish("during", 1)
+			r.set(suspended(allowing("#")), nil)
+			time.Sleep(time.Minute)
+			r.change(allowing("#"), nil)
+			r.publish("after", 1)
+			r.want("after")
+		},
+		"a token without any right stays suspended": func(r *absentRights) {
+			r.set(nil, nil)
+			s := claim(r.t, r.e, "guest", time.Hour, &quiet{})
+			require.OK(r.t, s.SetRecipient(r.t.Context(), *suspended(allowing())))
+			require.OK(r.t, s.Close(r.t.Context(), engine.Close{Expiry: time.Hour}))
+			synctest.Wait()
+			r.publish("plant", 10)
+			r.want()
 		},
 		"the rights are asked for after a restart": func(r *absentRights) {
 			require.OK(r.t, r.e.Close())

@@ -65,6 +65,7 @@ type session struct {
 	yielded         struct{ count, bytes int64 } // its part of org.yielding
 	groups          map[groupKey]struct{}        // that it is in, or has left with messages
 	orgGroups       bool                         // see engine.Recipient
+	doubtedFrom     engine.Offset                // the first entry since its rights were last doubted
 	rightsState     rightsState
 	unchecked       bool // its queue may hold messages that it may not receive
 	sharesUnchecked bool // and those of groups have not been looked for yet

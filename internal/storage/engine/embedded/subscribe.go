@@ -145,6 +145,7 @@ func (l *loop) enter(s *session, in engine.Subscription, old *sub) {
 	s.subs.put(n)
 	if old == nil {
 		s.o.subs.Add(s.o.filterWeight(in.Filter))
+		s.noteSubscribed(in.Filter)
 	}
 }
 
@@ -192,6 +193,7 @@ func (l *loop) unsubscribe(s *session, old *sub) {
 	}
 	s.subs.remove(old.name())
 	s.o.removeSub(old)
+	s.noteUnsubscribed(old.filter)
 	s.o.subs.Add(-s.o.filterWeight(old.filter))
 	if s.persistent {
 		l.key = subKey(l.key[:0], s.o.id, s.number, old.name())

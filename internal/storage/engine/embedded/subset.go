@@ -126,3 +126,12 @@ func (x *subSet) all(yield func(*sub) bool) {
 		}
 	}
 }
+
+// filters yields the filter of each subscription.
+func (x *subSet) filters(yield func(topic.Filter) bool) {
+	for s := range x.all {
+		if !yield(s.filter) {
+			return
+		}
+	}
+}

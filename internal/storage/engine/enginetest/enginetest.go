@@ -58,6 +58,7 @@ var tests = []struct {
 
 	{"ForbiddenTakesNoRoom", testForbiddenTakesNoRoom},
 	{"ForbiddenMakesRoom", testForbiddenMakesRoom},
+	{"Suspended", testSuspended},
 	{"NeverRefused", testNeverRefused},
 	{"NeverRefusedByOrg", testNeverRefusedByOrg},
 	{"LargerThanQueue", testLargerThanQueue},

@@ -109,6 +109,24 @@ func testForbiddenMakesRoom(t *testing.T, s Store) {
 	c.wantRead("kept")
 }
 
+// A subscription queues nothing while the rights do not allow its filter, whether it was made before or after they were set.
+func testSuspended(t *testing.T, s Store) {
+	e := s.Open(t)
+	rights := mayReceive(t, "#")
+	rights.Subscribing = new(auth.SubscribeRights)
+	before, after := claim(t, e, sid("a", "before"), time.Hour), claim(t, e, sid("a", "after"), time.Hour)
+	before.subscribe("t/#", 1)
+	before.describe(engine.Recipient{Rights: rights})
+	after.describe(engine.Recipient{Rights: rights})
+	after.subscribe("t/#", 1)
+	publish(t, e, "a", "t/x", "suspended", 1)
+	before.describe(engine.Recipient{})
+	after.describe(engine.Recipient{})
+	publish(t, e, "a", "t/x", "resumed", 1)
+	before.wantRead("resumed")
+	after.wantRead("resumed")
+}
+
 // awaitQueued waits until an organisation's queues hold want messages in total.
 func awaitQueued(t *testing.T, e engine.Engine, org string, want int64) {
 	t.Helper()
