@@ -49,7 +49,7 @@ func (c *conn) Take(e engine.Entry) bool {
 		o.mu.Unlock()
 		return false
 	}
-	sent, taken := c.sendEntryLocked(&e)
+	sent, taken := c.sendInOrderLocked(&e)
 	if taken {
 		o.cursor = e.Offset
 	}
@@ -250,6 +250,7 @@ func (c *conn) pump() {
 		room := min(c.windowRoomLocked(o.queueQoS), max(o.readSize, minRead))
 		if !o.wake || o.hold > 0 || o.end != nil || room <= 0 || !c.mayReadQueueLocked() {
 			o.pumping = false
+			o.order.behind = o.order.behind && o.wake
 			o.mu.Unlock()
 			return
 		}
@@ -274,7 +275,7 @@ func (c *conn) pump() {
 
 		o.mu.Lock()
 		for i := range entries {
-			sent, ok := c.sendEntryLocked(&entries[i])
+			sent, ok := c.sendInOrderLocked(&entries[i])
 			if !ok {
 				stuck = true
 				break
@@ -288,6 +289,9 @@ func (c *conn) pump() {
 		o.pumping = !stuck && err == nil
 		// The last retained message may have expired in the queue: its end is enough.
 		end := !stuck && err == nil && len(entries) < room
+		if end {
+			o.order.behind = false
+		}
 		if o.retained > 0 && (o.cursor >= o.retained || end && o.retained == retained) {
 			o.retained = 0
 			c.releaseHeldLocked()

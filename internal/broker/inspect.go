@@ -130,7 +130,7 @@ func (c *conn) inspect() (state ClientState, open bool) {
 		Connection:   c.fact(false),
 		InFlight:     int64(o.inflight.len()),
 		MaxInFlight:  int64(c.window),
-		Waiting:      int64(len(o.pending) + len(o.pendingQoS0) + len(o.held)),
+		Waiting:      int64(len(o.pending) + len(o.pendingQoS0) + len(o.held) + o.order.len()),
 		WaitingBytes: int64(o.waiting),
 		UnreadBytes:  int64(o.backlog()),
 		Dropped:      o.droppedTotal,

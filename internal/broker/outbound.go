@@ -41,11 +41,13 @@ type outbound struct {
 	// See waiting.go.
 	pending     []waiting    // volatile QoS 1 and 2 messages that found no room in the window or the buffer
 	pendingQoS0 []waiting    // QoS 0 messages that found no room in the buffer
-	waiting     int          // bytes in pending, pendingQoS0 and held
+	waiting     int          // bytes in pending, pendingQoS0, held and order
 	waitingQoS0 int          // those of them with QoS 0
 	arrivals    uint64       // deliveries that had to wait
 	holder      bool         // it is one of the outbound budget's holders
 	progress    atomic.Int64 // when the client last took something, as a quota.Moment
+
+	order queueOrder // see order.go
 
 	direct *directFlights // nil: it was never sent a direct message with QoS 1
 

@@ -138,6 +138,8 @@ func (c *conn) giveWay(end bool) {
 		c.endBehindLocked(kept, "the server has no memory left for messages that wait, and this client is stalled or furthest behind")
 		return
 	}
+	c.requeueOrderedLocked()
+	defer c.drainLocked() // sends those that are not dropped
 	var dropped int64
 	drop := func(w waiting) bool {
 		if w.d.QoS > 0 || !c.b.outbound.tight() {

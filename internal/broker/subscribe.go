@@ -108,6 +108,10 @@ func (c *conn) subscribe(body []byte) error {
 	// Live messages wait until the retained ones are out, so that an old
 	// retained message never follows a newer one.
 	c.out.mu.Lock()
+	if c.out.order.len() > 0 { // nor may an older live message follow a retained one
+		c.requeueOrderedLocked()
+		c.drainLocked()
+	}
 	c.out.hold++
 	c.out.mu.Unlock()
 	ack := &mqtt.Suback{PacketID: p.PacketID, Codes: make([]mqtt.ReasonCode, len(p.Subscriptions))}

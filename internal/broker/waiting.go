@@ -16,6 +16,7 @@ import (
 //   - pendingQoS0, until the buffer has room.
 //
 // The last two are sent in the order of arrival, except that QoS 0 does not wait for the window.
+// Before all that, a message with QoS 0 may wait for entries of the session's queue; see order.go.
 
 // waiting is a delivery that is kept for later.
 type waiting struct {
@@ -38,7 +39,8 @@ func (c *conn) deliverLocked(m *engine.Message, d engine.Delivery) {
 	switch {
 	case c.withholdSuspendedLocked(m): // it must not wait until the right is back
 		c.settleUnsentLocked(m, &d)
-	case o.hold > 0 || o.retained > 0 || c.pausedLocked():
+	case d.QoS == 0 && c.keepInOrderLocked(m, d):
+	case c.holdsLiveLocked():
 		c.keepLocked(&o.held, m, d)
 	case d.QoS == 0 && len(o.pendingQoS0) == 0 && c.hasRoomLocked():
 		c.writeLocked(m, &d, 0, false)
@@ -49,6 +51,11 @@ func (c *conn) deliverLocked(m *engine.Message, d engine.Delivery) {
 	default:
 		c.keepLocked(&o.pending, m, d)
 	}
+}
+
+// holdsLiveLocked reports whether live messages must wait in held.
+func (c *conn) holdsLiveLocked() bool {
+	return c.out.hold > 0 || c.out.retained > 0 || c.pausedLocked()
 }
 
 // keepLocked keeps a message for later. Beyond client.outbound, a QoS 0 message is dropped and
@@ -67,14 +74,20 @@ func (c *conn) keepLocked(list *[]waiting, m *engine.Message, d engine.Delivery)
 		c.endBehindLocked(limit, fmt.Sprintf("messages come faster than this client takes them: more than %d bytes wait (limit %v)", limit, quota.ClientOutbound))
 		return
 	}
+	*list = append(*list, c.newWaitingLocked(m, d))
+	c.watchStallLocked()
+}
+
+// newWaitingLocked copies a delivery that has to wait, and counts its memory.
+func (c *conn) newWaitingLocked(m *engine.Message, d engine.Delivery) waiting {
+	o := &c.out
 	o.arrivals++
 	w := waiting{m: c.shareLocked(m, 0), d: d, number: o.arrivals}
 	o.waiting += w.size()
 	if d.QoS == 0 {
 		o.waitingQoS0 += w.size()
 	}
-	*list = append(*list, w)
-	c.watchStallLocked()
+	return w
 }
 
 // shareLocked has the budget keep a message for the connection.
@@ -174,6 +187,7 @@ func (c *conn) releaseHeldLocked() {
 // as dropped, unless the client disconnected on purpose or the server is stopping.
 func (c *conn) discardWaitingLocked(e *ending) {
 	o := &c.out
+	c.requeueOrderedLocked()
 	stopping := e.cut && e.code == mqtt.ServerShuttingDown
 	for _, list := range [][]waiting{o.pending, o.pendingQoS0, o.held} {
 		for i := range list {

@@ -197,19 +197,23 @@ func (d *decoder) delivery() (how engine.Delivery, flags byte) {
 	return how, flags
 }
 
-// appendTicket ends a kindDeliver with its ticket, if it has one. Earlier releases get none.
-func appendTicket(dst []byte, ticket engine.Offset) []byte {
-	if ticket == 0 {
-		return dst
+// appendOptional ends a kindDeliver with its Ticket and After, as far as it has them. Earlier releases ignore what they do not know.
+func appendOptional(dst []byte, how engine.Delivery) []byte {
+	if how.Ticket != 0 || how.After != 0 {
+		dst = binary.AppendUvarint(dst, uint64(how.Ticket))
 	}
-	return binary.AppendUvarint(dst, uint64(ticket))
+	if how.After != 0 {
+		dst = binary.AppendUvarint(dst, uint64(how.After))
+	}
+	return dst
 }
 
-func (d *decoder) ticket() engine.Offset {
+// optional reads a number of appendOptional, which is 0 if it was left out.
+func (d *decoder) optional() uint64 {
 	if len(d.rest) == 0 {
 		return 0
 	}
-	return engine.Offset(d.number())
+	return d.number()
 }
 
 // appendEntry includes Message.Received only if withTime is set, because a node of cluster.versionSessions may not know it.

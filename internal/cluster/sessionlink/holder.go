@@ -261,7 +261,7 @@ func (n *holder) deliver(handle uint64, m *engine.Message, how engine.Delivery) 
 			o.scratch = nil
 		}
 	}
-	o.scratch = appendTicket(appendDelivery(o.scratch[:0], how, 0), how.Ticket)
+	o.scratch = appendOptional(appendDelivery(o.scratch[:0], how, 0), how)
 	return n.stream.write(frame{kind: kindDeliver, handle: handle, body: o.scratch}, how.QoS > 0), true
 }
 

@@ -104,7 +104,8 @@ func (g *group) receive(f frame) error {
 	case kindDeliver:
 		d := decoder{rest: f.body}
 		how, _ := d.delivery()
-		how.Ticket = d.ticket()
+		how.Ticket = engine.Offset(d.optional())
+		how.After = engine.Position(d.optional())
 		switch {
 		case d.err != nil:
 		case g.inbox.isNew(f.handle):

@@ -149,6 +149,9 @@ type Delivery struct {
 	// Ticket is set on a shared message with QoS 1 or 2 for a session without a queue; see Recipient.Window.
 	// Unless it is given to Ack, another member gets the message when the session ends.
 	Ticket Offset `cbor:",omitempty"`
+	// After is set on a message with QoS 0 whose publisher may have earlier messages in the session's queue. Those are
+	// the entries up to here, and its later ones follow. The entry may not be readable yet, and may expire unread.
+	After Position `cbor:",omitempty"`
 }
 
 // A Sink receives for a session that is held. Its methods must return at once
@@ -182,6 +185,23 @@ type Taker interface {
 // entries have a PacketID instead.
 type Offset uint64
 
+// A Position names an entry by its partition and its Offset in that partition. The zero Position names none.
+type Position uint64
+
+// PositionOf returns the Position of an entry, or the zero Position for offset 0.
+func PositionOf(partition int, o Offset) Position {
+	if o == 0 {
+		return 0
+	}
+	return Position(QueueID(partition, uint64(o)))
+}
+
+// Split returns the partition and the offset in it.
+func (p Position) Split() (partition int, o Offset) {
+	partition = QueuePartition(uint64(p))
+	return partition, Offset(QueueID(partition, uint64(p)))
+}
+
 // An Entry is one queued message of a persistent session.
 type Entry struct {
 	Offset   Offset
@@ -192,6 +212,16 @@ type Entry struct {
 	PacketID uint16 `cbor:"-"` // 0: it follows from the Offset
 	// StaleID says that the client may hold this identifier for another message, which a promotion or a restore has lost.
 	StaleID bool `cbor:",omitempty"`
+	// Source is where a session with several parts has the entry. It is set by package partition.
+	Source Position `cbor:"-"`
+}
+
+// Position returns the entry's position, as Delivery.After names it.
+func (e *Entry) Position() Position {
+	if e.Source != 0 {
+		return e.Source
+	}
+	return PositionOf(0, e.Offset)
 }
 
 // A Will is a message to be published when a connection ends without DISCONNECT.

@@ -197,9 +197,9 @@ func (g *group) hasQueue() bool {
 }
 
 // pass gives a message that no member would queue to one that is connected.
-func (g *group) pass(m *engine.Message, from *session) {
-	if to, _ := g.choose(m, from); to != nil {
+func (g *group) pass(m *engine.Message, from *handle) {
+	if to, _ := g.choose(m, from.session()); to != nil {
 		t := to.asTarget()
-		t.deliver(m)
+		t.deliver(from, m)
 	}
 }

@@ -153,7 +153,7 @@ type handedOver struct {
 
 func (d *handedOver) finish(_ *loop, err error) {
 	if err == nil {
-		d.to.deliver(d.message)
+		d.to.deliver(nil, d.message)
 	}
 }
 

@@ -177,6 +177,9 @@ func (l *loop) nextOffset(s *session, size int64) engine.Offset {
 	s.cursor.next++
 	s.cursor.count++
 	s.cursor.bytes += size
+	if h := s.holder.Load(); h != nil {
+		h.newest.Store(uint64(offset))
+	}
 	l.touch(s)
 	return offset
 }

@@ -32,7 +32,8 @@ func (t *target) delivery(m *engine.Message) engine.Delivery {
 }
 
 // deliver hands a message that is not queued to whoever holds the session, and reports whether anybody does.
-func (t *target) deliver(m *engine.Message) bool {
+// from is the publisher of a message with QoS 0, which must keep its place among that publisher's queued ones; or nil.
+func (t *target) deliver(from *handle, m *engine.Message) bool {
 	if t.group != nil && min(m.QoS, t.qos) > 0 {
 		t.deliverShared(m)
 		return true
@@ -44,7 +45,9 @@ func (t *target) deliver(m *engine.Message) bool {
 	if t.s.id.Owner.Kind == auth.System {
 		return t.deliverStamped(h, m)
 	}
-	h.sink.Deliver(m, t.delivery(m))
+	how := t.delivery(m)
+	how.After = t.after(from, h)
+	h.sink.Deliver(m, how)
 	return true
 }
 
@@ -53,7 +56,7 @@ func (t *target) deliverStamped(h *handle, m *engine.Message) bool {
 	h.delivering.Add(1)
 	defer h.delivering.Add(-1)
 	if !h.held() {
-		return t.deliver(m)
+		return t.deliver(nil, m)
 	}
 	e, stamped := t.s.o.e, *m
 	stamped.Received, stamped.Sequence = millis(e.now()), e.numbers.Load()

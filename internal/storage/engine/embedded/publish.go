@@ -118,6 +118,9 @@ func (o *org) publish(ctx context.Context, h *handle, to *match, m *engine.Messa
 	if o.layout.Load().Count > 1 {
 		o.meter.count(m)
 	}
+	if m.QoS == 0 {
+		h.awaitOffsets(ctx, to)
+	}
 	if !m.Retain && packetID == 0 && (m.QoS == 0 || len(to.kept)+len(to.groups) == 0) {
 		o.pass(ctx, h, to, m)
 		tell(done, nil)
@@ -159,6 +162,9 @@ func (o *org) publish(ctx context.Context, h *handle, to *match, m *engine.Messa
 		}
 		h.received[packetID] = struct{}{}
 	}
+	if h != nil && len(p.kept)+len(p.crowded) > 0 {
+		h.hasQueued, h.awaitsOffsets = true, true
+	}
 	p.delayed = p.mayDelay(m)
 	p.send()
 	keepMissed(ctx, h, missed, m)
@@ -166,20 +172,20 @@ func (o *org) publish(ctx context.Context, h *handle, to *match, m *engine.Messa
 
 // pass delivers a message that its publisher does not need kept. It does not allocate while all sessions are held.
 func (o *org) pass(ctx context.Context, h *handle, to *match, m *engine.Message) {
-	deliverAll(to.live, m)
+	deliverAll(nil, to.live, m)
 	if m.QoS > 0 {
 		return
 	}
-	keepMissed(ctx, h, deliverAll(to.kept, m), m)
+	keepMissed(ctx, h, deliverAll(h, to.kept, m), m)
 	for _, g := range to.groups {
-		g.pass(m, h.session())
+		g.pass(m, h)
 	}
 }
 
-// deliverAll returns the sessions that must queue a message with QoS 0, because nobody holds them.
-func deliverAll(to []target, m *engine.Message) (missed []*session) {
+// deliverAll returns the sessions that must queue a message with QoS 0, because nobody holds them. from is as in target.deliver.
+func deliverAll(from *handle, to []target, m *engine.Message) (missed []*session) {
 	for i := range to {
-		if !to[i].deliver(m) && m.QoS == 0 && to[i].s.keepQoS0.Load() {
+		if !to[i].deliver(from, m) && m.QoS == 0 && to[i].s.keepQoS0.Load() {
 			missed = append(missed, to[i].s)
 		}
 	}
@@ -187,8 +193,12 @@ func deliverAll(to []target, m *engine.Message) (missed []*session) {
 }
 
 func (p *publication) deliver(m *engine.Message) (missed []*session) {
-	deliverAll(p.live, m)
-	missed = deliverAll(p.more, m)
+	var from *handle
+	if m.QoS == 0 {
+		from = p.from
+	}
+	deliverAll(nil, p.live, m)
+	missed = deliverAll(from, p.more, m)
 	p.live, p.more = nil, nil
 	return missed
 }

@@ -159,10 +159,10 @@ func isStored(m *engine.Message) bool { return m.Origin != nil && m.Origin.Store
 // repeat delivers a message that an earlier leader has stored to the sessions without a queue,
 // which may have missed it.
 func repeat(h *handle, to *match, m *engine.Message) {
-	deliverAll(to.live, m)
+	deliverAll(nil, to.live, m)
 	for _, g := range to.groups {
 		if !g.hasQueue() { // otherwise the message may be in a member's queue
-			g.pass(m, h.session())
+			g.pass(m, h)
 		}
 	}
 }

@@ -216,6 +216,11 @@ type handle struct {
 	last     *match
 	paced    bool // as its latest message
 
+	// See order.go.
+	hasQueued     bool          // it has published a message that a session queues
+	awaitsOffsets bool          // and the loop may not have run the latest one yet
+	newest        atomic.Uint64 // the offset of the latest entry of its own queue since its claim; written by the loop
+
 	refused    refusedIDs
 	delivering atomic.Int32 // calls of deliverStamped
 }

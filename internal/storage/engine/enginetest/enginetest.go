@@ -82,6 +82,7 @@ var tests = []struct {
 	{"RetainedQueuedCleared", testRetainedQueuedCleared},
 	{"RetainedQueuedLost", testRetainedQueuedLost},
 
+	{"After", testAfter},
 	{"QueueKept", testQueueKept},
 	{"QueueBehind", testQueueBehind},
 	{"SubscriptionsKept", testSubscriptionsKept},

@@ -2,6 +2,7 @@ package enginetest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -282,4 +283,39 @@ func testQueueLimitOfClaim(t *testing.T, s Store) {
 	wantErr(t, "publish over the limit", pub.tryPublish("t", "3", 1, 0), engine.ErrQueueFull)
 	claim(t, e, sid("a", "c"), time.Hour, func(c *engine.Claim) { c.Queue = 3 }).wantRead("1", "2")
 	pub.publish("t", "3", 1)
+}
+
+// A message with QoS 0 names the entry that its publisher has queued before it, also if that is not durable yet.
+func testAfter(t *testing.T, s Store) {
+	e := s.Open(t)
+	c := claim(t, e, sid("a", "c"), time.Hour)
+	c.subscribe("#", 1)
+	p := claim(t, e, sid("a", "p"), 0)
+	for _, name := range numbers(8) { // some are in other partitions
+		results := make(chan error, 3)
+		for _, qos := range []byte{1, 0, 1} {
+			p.session.Publish(t.Context(), message(t, "a", name, "m", qos), 0, func(err error) { results <- err })
+		}
+		if err := errors.Join(<-results, <-results, <-results); err != nil {
+			t.Fatal(err)
+		}
+		var direct []delivered
+		var entries []engine.Entry
+		for {
+			direct, entries = append(direct, c.take()...), append(entries, c.read()...)
+			if len(direct) > 0 && len(entries) > 1 {
+				break
+			}
+			select {
+			case <-c.wake:
+			case <-c.arrived:
+			case <-time.After(patience):
+				t.Fatalf("topic %s: %d messages and %d entries have come", name, len(direct), len(entries))
+			}
+		}
+		if got, want := direct[0].After, entries[0].Position(); got != want {
+			t.Errorf("topic %s: the message follows position %#x, want %#x", name, got, want)
+		}
+		c.ack(entries)
+	}
 }

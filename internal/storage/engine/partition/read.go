@@ -300,6 +300,7 @@ func (q *mergedQueue) take(p *part) (engine.Entry, bool) {
 	}
 	q.usedIDs[id] = true
 	q.inFlight[q.last] = source{part: p, offset: entry.Offset, packetID: id, qos: entry.Delivery.QoS}
+	entry.Source = engine.PositionOf(p.partition, entry.Offset)
 	entry.Offset, entry.PacketID = q.last, id
 	return entry, true
 }
@@ -348,6 +349,7 @@ func (s *session) readAgain(ctx context.Context, after engine.Offset, dst []engi
 			continue
 		}
 		entry := entries[0]
+		entry.Source = engine.PositionOf(from.part.partition, from.offset)
 		entry.Offset, entry.PacketID = offset, from.packetID
 		dst = append(dst, entry)
 		fetched[from.part] = entries[1:]
