@@ -221,7 +221,7 @@ func (w *world) again(c *conn, e *entry, p *mqtt.Publish, topic string) {
 		w.failf("%v: sent again without DUP [MQTT-3.3.1-1]: %v", c, e)
 	case e.arrived > 0 && e.arrived < c.resent[part]:
 		w.failf("%v: sent again out of order [MQTT-4.6.0-1]: %v", c, e)
-	case !w.user(e.s.id).receives(topic):
+	case !w.receives(e.s, topic):
 		w.failf("%v: sent again and not allowed any more: %v", c, e)
 	}
 	total.again.Add(1)
@@ -301,7 +301,7 @@ func (e *entry) wrong(c *conn, p *mqtt.Publish, at time.Time) string {
 		return "RETAIN is wrong"
 	case p.Dup && !e.offered:
 		return "DUP is set"
-	case !c.w.user(e.s.id).receives(e.m.topic):
+	case !c.w.receives(e.s, e.m.topic):
 		return "not allowed"
 	case c.version >= mqtt.V5 && !sameIDs(e.ids) && !slices.ContainsFunc(e.otherIDs, sameIDs):
 		return fmt.Sprintf("subscription identifiers, want %v", e.ids)
@@ -358,7 +358,7 @@ func (w *world) unfit(c *conn, e *entry) bool {
 		d.Expiry = mqtt.Some[uint32](1)
 	}
 	size := mqtt.PublishSize(c.version, &mqtt.Shared{Topic: e.m.topic, Payload: []byte(e.m.text), Carried: e.m.carried}, &d)
-	return e.phase == waiting && e.m.expired(time.Now()) || !w.user(e.s.id).receives(e.m.topic) || c.largest > 0 && size > c.largest
+	return e.phase == waiting && e.m.expired(time.Now()) || !w.receives(e.s, e.m.topic) || c.largest > 0 && size > c.largest
 }
 
 // absent takes an entry out that is not in the server's queue, as is clear now.

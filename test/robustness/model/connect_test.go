@@ -103,11 +103,6 @@ func (w *world) hello(d *device, p *mqtt.Connect) {
 	if p.Will != nil && u.allows(p.Will.Topic) {
 		c.will = w.willOf(d, u, p)
 	}
-	for k := range s.subs {
-		if !u.mayHold(filter(k.filter)) {
-			w.withdraw(s, k)
-		}
-	}
 	if d.conn != nil {
 		d.conn.leave()
 	}

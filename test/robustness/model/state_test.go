@@ -186,6 +186,24 @@ func (w *world) sessionsOf(org auth.OrgID) []*session {
 	return slices.DeleteFunc(w.all(), func(s *session) bool { return s.id.org != org })
 }
 
+// suspended reports whether a session has lost the right to one of its subscriptions.
+func (w *world) suspended(s *session, k subKey) bool { return !w.user(s.id).mayHold(filter(k.filter)) }
+
+// receives reports whether a session may be sent a topic: its user may receive it, and not only suspended subscriptions match it.
+func (w *world) receives(s *session, topic string) bool {
+	var suspended, allowed bool
+	for k := range s.subs {
+		switch {
+		case !matches(k.filter, topic):
+		case w.suspended(s, k):
+			suspended = true
+		default:
+			allowed = true
+		}
+	}
+	return w.user(s.id).receives(topic) && (allowed || !suspended)
+}
+
 // route notes who is to get m. must says that it is certain to be published;
 // otherwise settled entries become certain with accept. publisher is nil for wills.
 func (w *world) route(m *message, publisher *session, must bool) {
@@ -198,6 +216,9 @@ func (w *world) route(m *message, publisher *session, must bool) {
 			sub := s.subs[k]
 			if !matches(k.filter, m.topic) || sub.noLocal && s == publisher {
 				continue
+			}
+			if k.group != "" && w.suspended(s, k) {
+				continue // the group passes it over
 			}
 			if k.group != "" {
 				if e := w.newEntry(s, m, sub); e != nil {
@@ -272,7 +293,7 @@ func (w *world) owe(e *entry, must bool) {
 		must = must && e.queued
 		e.offered = true
 	}
-	if !w.user(e.s.id).receives(e.m.topic) { // it takes no room in a queue, so a later right does not bring it
+	if !w.receives(e.s, e.m.topic) { // it takes no room in a queue, so a later right does not bring it
 		must, e.doubt = false, true
 	}
 	w.seq++
@@ -307,7 +328,7 @@ func (w *world) choose(name string, m *message, members []*entry, must bool) {
 	if len(held) == 0 {
 		return
 	}
-	c := &choice{group: name, must: must, void: w.shaky || !w.user(held[0].s.id).receives(m.topic), left: len(held), m: m}
+	c := &choice{group: name, must: must, void: w.shaky || !w.receives(held[0].s, m.topic), left: len(held), m: m}
 	for _, old := range m.choices {
 		if old.group == name {
 			c.void, old.void = true, true // sent before: both or either

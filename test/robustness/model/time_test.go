@@ -155,16 +155,6 @@ func (w *world) change(u *user, pick *picker) {
 		c := s.conn
 		if c != nil && (u.gone || u.refused || s.uid != u.uid) {
 			w.end(c, dropped, mqtt.NotAuthorized, mqtt.AdministrativeAction)
-			continue
-		}
-		if c == nil {
-			continue
-		}
-		for k := range s.subs {
-			if !u.mayHold(filter(k.filter)) {
-				w.logf("  %v loses %s", s.id, k.filter)
-				w.withdraw(s, k)
-			}
 		}
 	}
 	if u.gone {
