@@ -482,12 +482,18 @@ func (w *world) complete() {
 	}
 }
 
+// mayKeepInOrder reports whether a message with QoS 0 may still wait for earlier ones in the queue. It does so for less than a second.
+func (c *conn) mayKeepInOrder(e *entry) bool {
+	return c.backlogged && e.qos == 0 && e.m.qos == 0 && !e.stored && time.Since(e.since) < time.Second
+}
+
 func (w *world) completeFor(c *conn) {
 	s := c.s
 	full := c.inflight() >= c.window
 	blocked := full && slices.ContainsFunc(s.queue, func(e *entry) bool { return e.stored && e.phase == waiting })
+	c.backlogged = c.backlogged || full && s.persistent
 	for _, e := range slices.Clone(s.queue) {
-		if full && (e.qos > 0 || blocked) {
+		if full && (e.qos > 0 || blocked) || c.mayKeepInOrder(e) {
 			if e.phase < released && e.on != c && w.unfit(c, e) {
 				e.unsure() // nobody knows when the server finds out
 			}

@@ -103,6 +103,8 @@ type conn struct {
 	own       map[uint16]string // aliases of the client
 	expected  []expected
 	resent    map[int]int // by partition: the latest arrival that was sent again
+
+	backlogged bool // its queue may have had to wait for the window
 }
 
 // expected is an answer that has to come.

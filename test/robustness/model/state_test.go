@@ -100,6 +100,8 @@ type entry struct {
 	on      *conn // where it was seen last
 	arrived int   // order in which the client first saw it; 0: that is not the order in which it was sent
 
+	since time.Time // when the session got it
+
 	handed    bool // it may have come from another member, and so out of order
 	confirmed bool // the server has certainly read the acknowledgement
 }
@@ -298,6 +300,7 @@ func (w *world) owe(e *entry, must bool) {
 	}
 	w.seq++
 	e.order, e.must, e.born = w.seq, must, e.s.conn
+	e.since = time.Now()
 	e.s.queue = append(e.s.queue, e)
 	e.m.entries = append(e.m.entries, e)
 	e.offered = e.offered || e.s.conn != nil && (!e.s.conn.reading || w.racing)
