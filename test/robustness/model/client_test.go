@@ -104,6 +104,7 @@ type conn struct {
 	expected  []expected
 	resent    map[int]int // by partition: the latest arrival that was sent again
 
+	likeBridge bool // it has subscribed or unsubscribed as a bridge does, which may exceed the Receive Maximum
 	backlogged bool // its queue may have had to wait for the window
 }
 

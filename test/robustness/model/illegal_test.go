@@ -83,7 +83,7 @@ func (w *world) illegalNow(c *conn, pick *picker) {
 		w.logf("%v answers %v with %v", c.d.id, o.e, wrong)
 		c.send(&mqtt.Ack{Type: wrong, PacketID: o.e.pid})
 	case 2: // more messages than the server takes
-		if c.version < mqtt.V5 || !w.user(c.d.id).allows("b") {
+		if c.version < mqtt.V5 || c.likeBridge || !w.user(c.d.id).allows("b") {
 			return
 		}
 		w.logf("%v exceeds the Receive Maximum", c.d.id)

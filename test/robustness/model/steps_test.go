@@ -251,6 +251,7 @@ func (w *world) subscribe(d *device, pick *picker) {
 			continue
 		}
 		p.Subscriptions = append(p.Subscriptions, f)
+		c.likeBridge = c.likeBridge || f.NoLocal && f.RetainAsPublished
 		w.logf("subscribe %v to %s qos%d no local=%v rap=%v handling=%d id=%d", d.id, f.Filter, f.QoS, f.NoLocal, f.RetainAsPublished, f.RetainHandling, p.SubscriptionID)
 		if !u.mayHold(filter(key.filter)) {
 			codes = append(codes, mqtt.NotAuthorized)
@@ -317,6 +318,7 @@ func (w *world) unsubscribe(d *device, pick *picker) {
 	if w.withdraw(c.s, keyOf(f)) {
 		code = mqtt.Success
 	}
+	c.likeBridge = c.likeBridge || code == mqtt.NoSubscriptionExisted
 	c.send(&mqtt.Unsubscribe{PacketID: 1001, Filters: []string{f}})
 	c.expect("UNSUBSCRIBE", mqtt.UNSUBACK, 1001, func(p mqtt.Packet) {
 		if got := p.(*mqtt.Unsuback).Codes; c.version >= mqtt.V5 && (len(got) != 1 || got[0] != code) {
