@@ -219,8 +219,8 @@ func (w *world) route(m *message, publisher *session, must bool) {
 			if !matches(k.filter, m.topic) || sub.noLocal && s == publisher {
 				continue
 			}
-			if k.group != "" && w.suspended(s, k) {
-				continue // the group passes it over
+			if k.group != "" && w.suspended(s, k) && !w.shaky {
+				continue // the group passes it over, unless the server has just started and does not know the rights yet
 			}
 			if k.group != "" {
 				if e := w.newEntry(s, m, sub); e != nil {
