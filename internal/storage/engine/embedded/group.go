@@ -147,7 +147,7 @@ func (g *group) choose(m *engine.Message, from *session) (*member, standing) {
 func (one *member) standing(m *engine.Message) (standing, int64) {
 	s, r := one.s, one.s.recipient.Load()
 	var base standing
-	switch r.permits(m.From, m.Topic) {
+	switch r.permitsMember(one.filter, m) {
 	case forbidden:
 		return memberUnable, 0
 	case doubtful:
@@ -197,9 +197,9 @@ func (g *group) hasQueue() bool {
 }
 
 // pass gives a message that no member would queue to one that is connected.
-func (g *group) pass(m *engine.Message, from *session) {
-	if to, _ := g.choose(m, from); to != nil {
+func (g *group) pass(m *engine.Message, from *handle) {
+	if to, _ := g.choose(m, from.session()); to != nil {
 		t := to.asTarget()
-		t.deliver(m)
+		t.deliver(from, m)
 	}
 }

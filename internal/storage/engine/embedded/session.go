@@ -65,6 +65,7 @@ type session struct {
 	yielded         struct{ count, bytes int64 } // its part of org.yielding
 	groups          map[groupKey]struct{}        // that it is in, or has left with messages
 	orgGroups       bool                         // see engine.Recipient
+	doubtedFrom     engine.Offset                // the first entry since its rights were last doubted
 	rightsState     rightsState
 	unchecked       bool // its queue may hold messages that it may not receive
 	sharesUnchecked bool // and those of groups have not been looked for yet
@@ -214,6 +215,11 @@ type handle struct {
 	matches  map[string]*match
 	last     *match
 	paced    bool // as its latest message
+
+	// See order.go.
+	hasQueued     bool          // it has published a message that a session queues
+	awaitsOffsets bool          // and the loop may not have run the latest one yet
+	newest        atomic.Uint64 // the offset of the latest entry of its own queue since its claim; written by the loop
 
 	refused    refusedIDs
 	delivering atomic.Int32 // calls of deliverStamped

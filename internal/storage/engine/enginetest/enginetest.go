@@ -58,6 +58,7 @@ var tests = []struct {
 
 	{"ForbiddenTakesNoRoom", testForbiddenTakesNoRoom},
 	{"ForbiddenMakesRoom", testForbiddenMakesRoom},
+	{"Suspended", testSuspended},
 	{"NeverRefused", testNeverRefused},
 	{"NeverRefusedByOrg", testNeverRefusedByOrg},
 	{"LargerThanQueue", testLargerThanQueue},
@@ -81,6 +82,7 @@ var tests = []struct {
 	{"RetainedQueuedCleared", testRetainedQueuedCleared},
 	{"RetainedQueuedLost", testRetainedQueuedLost},
 
+	{"After", testAfter},
 	{"QueueKept", testQueueKept},
 	{"QueueBehind", testQueueBehind},
 	{"SubscriptionsKept", testSubscriptionsKept},
