@@ -164,6 +164,7 @@ func (w *world) published(c *conn, p *mqtt.Publish, at time.Time) {
 	if e.extra > 0 {
 		more := *e
 		more.extra, more.must, more.phase, more.pid, more.on = e.extra-1, false, waiting, 0, nil
+		more.both = false // the copy that came may be the publisher's second, if a power cut has lost the first
 		s.queue = append(s.queue, &more)
 		e.m.entries = append(e.m.entries, &more)
 	}
