@@ -69,6 +69,7 @@ func TestCommitsDoNotFollowTheTraffic(t *testing.T) {
 		if n := db.commits.Load(); n > int64(length/writeEvery)+1 {
 			t.Errorf("%d commits in %v", n, length)
 		}
+		time.Sleep(100 * time.Millisecond) // a write that has just begun waits for others to share its commit
 		x, err := w.State(ctx, root, ours, "d:ours00:t:d")
 		require.OK(t, err)
 		if age := last.Sub(x.Until); age > writeEvery {
