@@ -255,6 +255,9 @@ func (l *loader) judgeLatest(r *running, w *watch, last latest) {
 	case w.firing && isText(last.Reading) && r.ignoresTexts(last.Source, w): // the silence goes on
 	case w.firing && r.Silent != 0 && isPlaceholder(last.Reading): // likewise
 	case r.Silent != 0:
+		if w.wasCachedRepeat(&r.Rule, last.Reading) {
+			last.Arrived = w.heard // when it came for the first time
+		}
 		w.noteSignOfLife(&r.Rule, last.Reading)
 		w.heard = max(w.heard, last.Arrived)
 		if w.firing && l.now-w.heard < r.Silent.Milliseconds() { // the rule has been edited

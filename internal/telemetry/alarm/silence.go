@@ -57,6 +57,13 @@ func (w *watch) isCachedRepeat(r *Rule, x tsdb.Reading) bool {
 	return w.pendingFor < r.Silent.Milliseconds()
 }
 
+// wasCachedRepeat is isCachedRepeat for a watch that is loaded from its stored alarm, and the reading that arrived last.
+// The watch was last heard before the silence. A reading from that time which arrived later has not cleared the alarm.
+func (w *watch) wasCachedRepeat(r *Rule, x tsdb.Reading) bool {
+	isFromThen := x.Time <= w.heard+clockSlack && w.heard-x.Time < r.Silent.Milliseconds()
+	return w.firing && !x.Arrival && x.Arrived > w.heard && isFromThen
+}
+
 // noteSignOfLife remembers a reading that counts for a rule for silence, so that its repeats are known.
 // If the reading was old when it came, old times are usual for this source, and its repeats count at once.
 func (w *watch) noteSignOfLife(r *Rule, x tsdb.Reading) {

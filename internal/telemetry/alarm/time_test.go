@@ -252,3 +252,22 @@ func TestRestartJudgesOnlyCurrentReadings(t *testing.T) {
 	w.record(named("behind", "celsius", at(w.second, w.second-18100, 20)))
 	w.want("behind active")
 }
+
+func TestCachedRepeatEndsNoSilenceAcrossRestarts(t *testing.T) {
+	w := newWorld(t, records.ProfilePlain)
+	w.create(Rule{Silent: 20 * time.Second})
+	taken := w.second
+	repeat := func() { w.record(named("pump", "celsius", at(w.second, taken, 1))) }
+	repeat()
+	w.pass(25)
+	for _, untilRestart := range []int{3, 30} {
+		repeat()
+		w.pass(untilRestart)
+		w.restart(1)
+		w.want("pump active")
+		repeat()
+		w.want("pump active")
+	}
+	w.send("pump", 1)
+	w.want("pump cleared")
+}
