@@ -23,8 +23,11 @@ import (
 
 const (
 	maxOrderWait  = time.Second
-	maxOrderBytes = 256 << 10
+	maxOrderBytes = 256 << 10 // of orderWeight
 )
+
+// orderWeight is about how much a waiting message can add to the connection's buffer. A large payload is attached, and not copied.
+func orderWeight(size int) int { return min(size, minAttached) }
 
 // queueOrder is a connection's state for the order of messages with QoS 0. out.mu guards it.
 type queueOrder struct {
@@ -38,7 +41,7 @@ type orderWaiters struct {
 	lists map[int][]orderWaiter // by partition, in the order of arrival; none is empty
 	flows map[flow]waitingFlow
 	count int
-	bytes int
+	bytes int         // the sum of their orderWeight
 	timer *time.Timer // gives the order up when the oldest has waited too long
 }
 
@@ -114,7 +117,7 @@ func (c *conn) keepInOrderLocked(m *engine.Message, d engine.Delivery) bool {
 		ordered = q.waiters.bytes
 	}
 	// The other half of client.outbound is for the messages that would be dropped without room.
-	if ordered+size > maxOrderBytes || o.backlog()+o.waiting+size > c.maxOutbound()/2 {
+	if ordered+orderWeight(size) > maxOrderBytes || o.backlog()+o.waiting+size > c.maxOutbound()/2 {
 		c.giveUpOrderLocked()
 		return false
 	}
@@ -126,7 +129,7 @@ func (c *conn) keepInOrderLocked(m *engine.Message, d engine.Delivery) bool {
 	all.lists[partition] = append(all.lists[partition], orderWaiter{waiting: c.newWaitingLocked(m, d), after: after, since: time.Now()})
 	all.flows[flowOf(m)] = waitingFlow{partition: partition, count: all.flows[flowOf(m)].count + 1}
 	all.count++
-	all.bytes += size
+	all.bytes += orderWeight(size)
 	return true
 }
 
@@ -146,7 +149,7 @@ func (q *queueOrder) takeFirst(partition int) waiting {
 		delete(all.flows, of)
 	}
 	all.count--
-	all.bytes -= w.size()
+	all.bytes -= orderWeight(w.size())
 	if all.count == 0 {
 		all.timer.Stop()
 		q.waiters = nil

@@ -149,15 +149,33 @@ func TestOrderIsGivenUpForSlowSubscriber(t *testing.T) {
 func TestOrderIsGivenUpBeyondItsMemory(t *testing.T) {
 	durably(t, nil, func(t *testing.T, s *stable) {
 		c, p, _ := behindFullWindow(s)
-		begun, large := time.Now(), strings.Repeat("x", 100<<10)
+		begun, payload := time.Now(), strings.Repeat("x", minAttached)
+		const many = maxOrderBytes / minAttached
+		for range many {
+			p.send(pub("lamp", payload, 0, 0))
+		}
+		c.receive("lamp", "off")
+		for range many {
+			c.receive("lamp", payload)
+		}
+		c.came(begun)
+	})
+}
+
+func TestOrderOfLargeMessages(t *testing.T) {
+	durably(t, nil, func(t *testing.T, s *stable) {
+		c, p, first := behindFullWindow(s)
+		large := strings.Repeat("x", 100<<10)
 		for range 3 {
 			p.send(pub("lamp", large, 0, 0))
 		}
+		c.silent()
+		acked(c, first)
+		c.receive("lamp", "on")
 		c.receive("lamp", "off")
 		for range 3 {
 			c.receive("lamp", large)
 		}
-		c.came(begun)
 	})
 }
 
