@@ -130,6 +130,9 @@ func (w *webPort) passRaw(ctx context.Context, nc net.Conn) bool {
 // dialRequests opens a link for requests to control. It waits out an election.
 func (w *webPort) dialRequests(ctx context.Context) (net.Conn, error) {
 	link, err := w.m.cluster.Dial(ctx, cluster.Control, serviceHTTPS)
+	if err != nil && w.m.front.stopping.Load() {
+		return nil, errStopping // it has closed its own links, which says nothing about the majority
+	}
 	if err != nil {
 		return nil, err
 	}
