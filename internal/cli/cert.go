@@ -340,8 +340,9 @@ func certRevoke(e *env) *cobra.Command {
 			if single && in.Reason == "key-compromise" {
 				e.note("Its holder's other certificates stay valid, even with the same key. To revoke them all, use --device or --user.")
 			}
-			if in.Reason == "key-compromise" && h.Certificates > 0 && (single || in.Device != "") {
-				e.note("The device needs a new key to enrol again. If it cannot change its key, repeat this command with --reason unspecified.")
+			if in.Reason == "key-compromise" && (single || in.Device != "") {
+				e.note("Known keys of these certificates are blocked, so the device needs a new key to enrol again.")
+				e.note("If it cannot change its key, repeat this command with --reason unspecified.")
 			}
 			if !single && (h.Certificates == 0 || h.Outside > 0) {
 				e.note("Of your own CA, this covers the certificates that clients have signed in with. For others, use --file or its revocation list.")

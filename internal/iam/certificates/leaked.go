@@ -6,11 +6,13 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -36,8 +38,8 @@ func CheckKeyNotLeaked(ctx context.Context, from store.Viewer, org auth.OrgID, k
 		"If the key has not leaked, its owner can run: keepmq cert revoke --serial %s --reason unspecified", serial)
 }
 
-// A certifiedKey is the key of one certificate.
-type certifiedKey struct{ key, serial, deviceUID string }
+// A certifiedKey is the key of one certificate. device is TYPE:ID, or empty if no device is known to have it.
+type certifiedKey struct{ key, serial, device string }
 
 // reviewLeakedKeys blocks or unblocks the keys that v is about, and notes that in the audit record.
 // It must run before the revoked certificates are forgotten. revoked is how many v revokes.
@@ -62,45 +64,63 @@ func blockKeys(ctx context.Context, tx *store.Tx, v Revocation, e *iam.Effect) e
 	}
 	distinct := map[string]bool{}
 	for _, k := range keys {
-		const q = `INSERT INTO leaked_key (org, key_hash, serial, device_uid) VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING`
-		if err := store.Exec(ctx, tx, q, v.Org, k.key, k.serial, k.deviceUID); err != nil {
+		const q = `INSERT INTO leaked_key (org, key_hash, serial, device_uid)
+			VALUES ($1, $2, $3, COALESCE((SELECT uid FROM device WHERE org = $1 AND type = $4 AND id = $5), '')) ON CONFLICT DO NOTHING`
+		typ, id, _ := strings.Cut(k.device, ":")
+		if err := store.Exec(ctx, tx, q, v.Org, k.key, k.serial, typ, id); err != nil {
 			return fmt.Errorf("block a leaked key: %w", err)
 		}
 		distinct[k.key] = true
 	}
-	if len(distinct) > 0 {
-		e.Detail["keys_blocked"] = len(distinct)
-	}
+	e.Detail["keys_blocked"] = len(distinct)
 	return nil
 }
 
-// certifiedKeys returns the known keys of the certificates that v covers, whoever has issued them.
+// certifiedKeys returns the known keys of the certificates that v covers, whoever has issued them, and even if they were revoked before.
 func certifiedKeys(ctx context.Context, tx *store.Tx, v Revocation) ([]certifiedKey, error) {
-	const uid = `COALESCE((SELECT d.uid FROM device d WHERE d.org = c.org AND d.type = c.type AND d.id = c.device), '')`
 	from, args := v.outsideScope()
-	fields := func(k *certifiedKey) []any { return []any{&k.key, &k.serial, &k.deviceUID} }
-	keys, err := store.Collect(ctx, tx, fields, `SELECT c.key_hash, c.serial, `+uid+from, args...)
+	fields := func(k *certifiedKey) []any { return []any{&k.key, &k.serial, &k.device} }
+	keys, err := store.Collect(ctx, tx, fields, `SELECT c.key_hash, c.serial, COALESCE(c.type || ':' || c.device, '')`+from, args...)
 	if err != nil || v.User+v.Fingerprint != "" {
 		return keys, err
 	}
-	var q iam.Statement
-	query := `SELECT c.key_hash, c.serial, ` + uid + ` FROM device_certificate c WHERE c.key_hash IS NOT NULL AND ` + inScope(&q, v.Scope)
-	err = store.Each(ctx, tx, func(row *sql.Rows) error {
+	add := func(row *sql.Rows) error {
 		var k certifiedKey
 		var hash []byte
-		if err := row.Scan(&hash, &k.serial, &k.deviceUID); err != nil {
+		if err := row.Scan(&hash, &k.serial, &k.device); err != nil {
 			return err
 		}
 		k.key = hex.EncodeToString(hash)
-		if v.exactKey() == "" || v.exactKey() == k.key {
+		isOfType := v.Type == "" || strings.HasPrefix(k.device, v.Type+":")
+		if isOfType && (v.exactKey() == "" || v.exactKey() == k.key) {
 			keys = append(keys, k)
 		}
 		return nil
-	}, query, q.Args...)
+	}
+
+	// The authority's ledger has the revoked certificates too, but it is not here if the authority stands alone.
+	var live iam.Statement
+	query := `SELECT key_hash, serial, type || ':' || device FROM device_certificate WHERE key_hash IS NOT NULL AND ` + inScope(&live, v.Scope)
+	if err := store.Each(ctx, tx, add, query, live.Args...); err != nil {
+		return nil, err
+	}
+	if v.Authority == "" {
+		ledger := iam.Statement{Args: []any{v.Org}}
+		query = ca.DeviceKeys
+		if v.Device != "" {
+			query += ` AND name = ` + ledger.Arg(v.Type+":"+v.Device)
+		}
+		if v.Serial != "" {
+			query += ` AND serial = ` + ledger.Arg(v.Serial)
+		}
+		if err := store.Each(ctx, tx, add, query, ledger.Args...); err != nil {
+			return nil, err
+		}
+	}
 	if len(keys) == 0 && v.exactKey() != "" { // a certificate from a file, of which the server has no record
 		keys = append(keys, certifiedKey{key: v.Key, serial: v.Serial})
 	}
-	return keys, err
+	return keys, nil
 }
 
 // unblockKeys unblocks the keys of the device or certificate that v names, also where another certificate has the same key.

@@ -7,6 +7,9 @@ const (
 	// DeviceOfSerial selects device:TYPE:ID for the holder of the certificate $2 in the
 	// organisation $1. The serial number may have colons and capitals.
 	DeviceOfSerial = `SELECT 'device:' || name FROM ca_certificate WHERE org = $1 AND serial = LOWER(REPLACE($2, ':', '')) AND kind IN (1, 2)`
+	// DeviceKeys selects key_hash, serial and name (TYPE:ID) of the device certificates of the organisation $1, also of revoked ones.
+	// Conditions on those columns may follow.
+	DeviceKeys = `SELECT key_hash, serial, name FROM ca_certificate WHERE org = $1 AND kind IN (1, 2) AND profile = 'device'`
 	// HasAuthority is the condition that the store holds an authority.
 	HasAuthority = `(SELECT COUNT(*) FROM ca_authority) > 0`
 	// SelectMark selects the mark that distinguishes the names of this store's authorities from those of others.
