@@ -151,6 +151,11 @@ func TestEnrolOverMQTT(t *testing.T) {
 	enrolling.expectAck(mqtt.PUBACK, 7, mqtt.NotAuthorized)
 	enrolling.send(pub("$keepmq/certificate/request", "no request", 1, 7))
 	enrolling.expectAck(mqtt.PUBACK, 7, mqtt.TopicNameInvalid)
+	unacknowledged := connect("use-enrolment-token", token.Reveal())
+	unacknowledged.send(pub("$keepmq/certificate/request", "no request", 0, 0))
+	if why := expect[*mqtt.Disconnect](unacknowledged); why.Code != mqtt.TopicNameInvalid {
+		t.Errorf("a refused request with QoS 0 ends with %v", why.Code)
+	}
 
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

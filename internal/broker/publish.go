@@ -145,15 +145,20 @@ func (c *conn) dropsBridgeState(p *mqtt.Publish, err error) bool {
 
 // publishAtMostOnce passes on a QoS 0 message. A forbidden one is dropped and recorded.
 // Before MQTT 5 other refusals end the connection, as does that of a request whose
-// answer the client waits for.
+// answer the client waits for. A connection that exists only for its request, as one
+// with an enrolment token does, ends in MQTT 5 too, because only DISCONNECT can carry the reason.
 func (c *conn) publishAtMostOnce(grant *auth.Grant, p *mqtt.Publish, size int) error {
 	handed, err := c.message(grant, p, size)
 	c.showPublish(p.Topic, err)
 	if err != nil {
 		c.messageLost(c.work.topic, err)
-		if isForbidden(err) && c.resolve(grant, c.limits.Load(), p.Topic).answer == (topic.Name{}) {
+		isRequest := c.resolve(grant, c.limits.Load(), p.Topic).answer != (topic.Name{})
+		if isForbidden(err) && !isRequest {
 			c.dropped(string(p.Topic), "", err)
 			return nil
+		}
+		if isRequest && grant.Separate() {
+			return err
 		}
 		if c.version < mqtt.V5 && !isNoticed(err) {
 			return err

@@ -22,6 +22,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/refusals"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -223,11 +224,22 @@ func Redeem(ctx context.Context, r *Service, k VoucherKey, name records.DeviceNa
 	switch errs.CodeOf(err) {
 	case errs.Unauthenticated, errs.Denied, errs.Conflict, errs.NotFound, errs.Exhausted:
 		r.refusals.NoteRefusal(refusals.NotedRefusal{Org: v.Org, Class: refusals.RefusedEnrolment, Who: whose(who), Address: address})
+		r.noteReason(who, err)
 	}
 	if err != nil {
 		return nil, err
 	}
 	return certificates.Certify(ctx, r.certificates, iam.Actor{Principal: d.Principal(), Address: address}, csr, certificates.Descent{Line: v.ID, Generation: 1})
+}
+
+// noteReason keeps the reason of a refusal for the device's owner, if the token has told which device it is.
+func (r *Service) noteReason(who auth.Principal, reason error) {
+	if who.ID == "" {
+		return
+	}
+	r.core.Refusals.Note(refusal.Refusal{
+		Org: string(who.Org), Principal: who.String(), Action: "enrol", Reason: errs.Message(reason), Class: string(refusals.RefusedEnrolment),
+	})
 }
 
 // checkExpected refuses a request that expects a certificate for another device than who, so that it does not spend the token.

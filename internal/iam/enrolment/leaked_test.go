@@ -2,6 +2,7 @@ package enrolment_test
 
 import (
 	"crypto/x509"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 )
 
@@ -87,6 +89,11 @@ func TestLeakedKeyIsBlockedUntilItsOwnerUnblocksIt(t *testing.T) {
 				k.wantBlocked(k.enrol())
 				k.revoke(unblock(k.cert), "unspecified")
 				require.OK(t, k.enrol())
+
+				// The leak may become known only after a routine revocation.
+				k.revoke(byDevice(), "superseded")
+				k.revoke(block(k.cert), "key-compromise")
+				k.wantBlocked(k.enrol())
 			})
 		}
 	}
@@ -117,6 +124,13 @@ func TestBlockedKeyGetsNoCertificate(t *testing.T) {
 	for id, token := range map[string]secret.String{"d": w.NewEnrolment(t, k.org, "t", "d"), "new": batch} {
 		k.wantBlocked(k.enrolWith(token, id, k.csr))
 		require.OK(t, k.enrolWith(token, id, iamtest.NewCSR(t)))
+	}
+
+	isListed := slices.ContainsFunc(w.RefusalLog.List(string(k.org)), func(r refusal.Refusal) bool {
+		return r.Action == "enrol" && strings.HasSuffix(r.Principal, ":t:d") && strings.Contains(r.Reason, "revoked as compromised")
+	})
+	if !isListed {
+		t.Error("the owner cannot see why the enrolment was refused")
 	}
 
 	// Routine work on the device does not unblock the key.

@@ -75,7 +75,7 @@ type Refusal struct {
 	ID     string    `json:"id" doc:"The reference number sent to the client."`
 	Who    string    `json:"who" doc:"As kind:org:id. For connect, the identity that the client claimed."`
 	Client string    `json:"client,omitempty"`
-	Action string    `json:"action" enum:"connect,publish,subscribe"`
+	Action string    `json:"action" enum:"connect,publish,subscribe,enrol,renew"`
 	Topic  string    `json:"topic,omitempty"`
 	Reason string    `json:"reason" doc:"Of the latest."`
 	Count  int64     `json:"count" doc:"How often."`
