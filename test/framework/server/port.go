@@ -12,7 +12,7 @@ import (
 func FreePort(t T) int {
 	t.Helper()
 	for range 1000 {
-		port := 20_000 + rand.N(12_000)
+		port := 20_000 + 2*rand.N(6_000) // even, because Vault also takes the port after its own
 		claim, err := net.ListenPacket("udp", fmt.Sprint("127.0.0.2:", port))
 		if err != nil {
 			continue
