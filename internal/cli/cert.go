@@ -342,7 +342,7 @@ func certRevoke(e *env) *cobra.Command {
 			}
 			if in.Reason == "key-compromise" && (single || in.Device != "") {
 				e.note("Known keys of these certificates are blocked, so the device needs a new key to enrol again.")
-				e.note("If it cannot change its key, repeat this command with --reason unspecified.")
+				e.note("If it cannot change its key, revoke again by --device or --serial, with --reason unspecified.")
 			}
 			if !single && (h.Certificates == 0 || h.Outside > 0) {
 				e.note("Of your own CA, this covers the certificates that clients have signed in with. For others, use --file or its revocation list.")

@@ -50,7 +50,7 @@ func reviewLeakedKeys(ctx context.Context, tx *store.Tx, v Revocation, revoked i
 	if v.Reason == "key-compromise" {
 		return blockKeys(ctx, tx, v, e)
 	}
-	isRepeat := v.Serial != "" || revoked == 0 // a device's new certificate may be revoked for a cause of its own
+	isRepeat := revoked == 0 || v.Key != "" // otherwise it hits a newer certificate, or another CA's with the same serial number
 	if v.Reason == "unspecified" && isRepeat {
 		return unblockKeys(ctx, tx, v, e)
 	}

@@ -157,3 +157,14 @@ func TestKeyOfAnotherAuthorityIsBlocked(t *testing.T) {
 	k.revoke(certificates.Revocation{Scope: ca.Scope{Serial: "abc"}}, "unspecified")
 	require.OK(t, k.enrol())
 }
+
+// Each CA has its own serial numbers.
+func TestRevokingAnotherCertificateWithTheSerialUnblocksNoKey(t *testing.T) {
+	k := newKeptKey(t, iamtest.NewWorld(t))
+	k.csr = iamtest.NewCSR(t)
+	leaked := bySerial(k.cert)
+	leaked.Key = certificates.KeyOf(require.Value(ca.ParseRequest(k.csr)).RawSubjectPublicKeyInfo)
+	k.revoke(leaked, "key-compromise")
+	k.revoke(bySerial(k.cert), "unspecified")
+	k.wantBlocked(k.enrol())
+}
