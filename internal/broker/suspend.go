@@ -33,16 +33,20 @@ func (c *conn) applyGrant(grant *auth.Grant) error {
 	after := grant.Suspension(c.subs.filters)
 	before := c.subs.suspension.Swap(after)
 	c.subs.grant = grant
-	var resumed []engine.Subscription
+	var suspended, resumed []engine.Subscription
 	for _, sub := range c.subs.of {
 		switch was, is := before.Has(sub.Filter), after.Has(sub.Filter); {
 		case is && !was:
-			c.reportSuspended(sub.Filter)
+			suspended = append(suspended, sub)
 		case was && !is:
 			resumed = append(resumed, sub)
 		}
 	}
-	if err := c.renewRecipient(grant); err != nil {
+	err := c.renewRecipient(grant) // first, so that a suspension is in effect when its owner reads of it
+	for _, sub := range suspended {
+		c.reportSuspended(sub.Filter)
+	}
+	if err != nil {
 		return err
 	}
 	if c.ending.Load() {

@@ -69,6 +69,7 @@ const headroom = 2
 // If one of them refuses, it reserves none.
 func (p *publication) address(to *match, m *engine.Message) error {
 	p.live, p.sender = to.live, m.From
+	p.restrictions = p.o.restrictions.Load()
 	err := p.addressSessions(to.kept, m)
 	for i := 0; i < len(to.groups) && err == nil; i++ {
 		err = p.addressGroup(to.groups[i], m)
@@ -144,6 +145,28 @@ func (p *publication) add(t target, outcome admission, why fullness, m *engine.M
 		return t.s.refuse(why)
 	}
 	return nil
+}
+
+// recheckRights takes the message back from sessions that have lost the right to it since it was addressed.
+// A publisher addresses outside the loop, so new rights can overtake its message, and their search of the queue
+// then misses it. An entry of a group is still written, and is given to another member by a new search.
+func (p *publication) recheckRights() {
+	if p.restrictions == p.o.restrictions.Load() {
+		return
+	}
+	kept := make([]target, 0, len(p.kept)) // p.kept may be shared with other publications
+	for _, t := range p.kept {
+		if t.s.recipient.Load().permits(p.sender, p.topic) == forbidden {
+			if t.group == nil {
+				t.s.unreserve(p.size)
+				p.o.unreserveFor([]target{t}, p.size)
+				continue
+			}
+			t.s.unchecked, t.s.sharesUnchecked = true, true
+		}
+		kept = append(kept, t)
+	}
+	p.kept = kept
 }
 
 // countMissed counts the message as dropped for the sessions that had no room.

@@ -35,6 +35,7 @@ func (p *publication) run(l *loop) {
 		p.refuse(l, err)
 		return
 	}
+	p.recheckRights()
 	p.keep(l)
 	if p.shared {
 		p.rechoose(l)

@@ -32,6 +32,8 @@ type org struct {
 	importing atomic.Bool  // nothing may be claimed or kept
 	totals
 
+	restrictions atomic.Uint64 // how often restricted rights were set for a session; see publication.recheckRights
+
 	// Of the loop.
 	sessions map[engine.SessionID]*session
 	numbered map[uint64]*session         // persistent ones

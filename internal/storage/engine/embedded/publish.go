@@ -43,6 +43,8 @@ type publication struct {
 	missed  []missedDrop    // of the sessions that have no room, and do not refuse it
 	shared  bool            // a group has chosen one of kept or crowded
 
+	restrictions uint64 // of the organisation, before it was addressed
+
 	neverRefused bool  // see engine.Message
 	yielding     int64 // entries that it has added to org.yielding until it is finished
 

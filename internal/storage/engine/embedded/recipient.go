@@ -114,6 +114,7 @@ func (l *loop) setRecipient(s *session, to *recipient, orgGroups bool) {
 	if !to.restricts() {
 		return
 	}
+	s.o.restrictions.Add(1) // after the recipient is stored, because publishers read them in the other order
 	s.recallForbidden()
 	s.unchecked = s.cursor.count > 0
 	s.sharesUnchecked = s.sharesUnchecked || s.unchecked && len(s.groups) > 0

@@ -25,13 +25,15 @@ type absentRights struct {
 	fs vfs.FS
 	e  *embedded.Engine
 
+	gate *gate
+
 	mu      sync.Mutex // guards the fields below
 	answer  *engine.Recipient
 	failure error
 }
 
 func newAbsentRights(t *testing.T) *absentRights {
-	r := &absentRights{t: t, fs: vfs.NewMem(), answer: new(engine.Recipient)}
+	r := &absentRights{t: t, fs: vfs.NewMem(), gate: newGate(), answer: new(engine.Recipient)}
 	r.open()
 	t.Cleanup(func() { require.OK(t, r.e.Close()) })
 	s := claim(t, r.e, "guest", time.Hour, &quiet{})
@@ -41,7 +43,7 @@ func newAbsentRights(t *testing.T) *absentRights {
 }
 
 func (r *absentRights) open() {
-	o := options(r.fs)
+	o := r.gate.options(r.fs)
 	o.Limits.Queue = 4
 	var err error
 	r.e, err = embedded.Open(r.t.Context(), o)
@@ -86,6 +88,17 @@ func (r *absentRights) publish(name string, n int) {
 	for range n {
 		require.OK(r.t, publishWait(r.e, msg(r.t, name, name, 1)))
 	}
+}
+
+// publishDuring publishes "stop", and runs change after its queues were chosen and before it is in them.
+func (r *absentRights) publishDuring(name string, change func()) {
+	r.t.Helper()
+	result := make(chan error, 1)
+	go r.e.Publish(r.t.Context(), msg(r.t, name, "stop", 1), func(err error) { result <- err })
+	<-r.gate.stopped
+	change()
+	close(r.gate.open)
+	require.OK(r.t, <-result)
 }
 
 func (r *absentRights) want(payloadsOfQueue ...string) {
@@ -140,6 +153,64 @@ func TestRightsOfAbsentClient(t *testing.T) {
 			time.Sleep(time.Minute)
 			r.change(allowing("#"), nil)
 			r.want()
+		},
+		"a message that the answer overtakes is not queued without the right, and takes no room": func(r *absentRights) {
+			r.change(allowing("guest"), nil)
+			r.change(nil, away)
+			r.publishDuring("plant", func() {
+				r.set(allowing("guest"), nil)
+				time.Sleep(time.Minute)
+			})
+			used, err := r.e.StatsIn(r.t.Context(), 0, auth.Principal{Org: "a"})
+			require.OK(r.t, err)
+			if used.Queued != 0 || used.QueuedBytes != 0 {
+				r.t.Errorf("the organisation uses %+v", used)
+			}
+			r.change(allowing("#"), nil)
+			r.publish("after", 4)
+			r.want("after", "after", "after", "after")
+		},
+		"a message that the answer overtakes is queued with the right": func(r *absentRights) {
+			r.change(allowing("guest"), nil)
+			r.change(nil, away)
+			r.publishDuring("plant", func() {
+				r.set(allowing("plant"), nil)
+				time.Sleep(time.Minute)
+			})
+			r.want("stop")
+		},
+		"a change that overtakes a message costs another session nothing": func(r *absentRights) {
+			other := claim(r.t, r.e, "other", time.Hour, &quiet{})
+			subscribe(r.t, other, "#", 1)
+			r.publishDuring("plant", func() { r.change(suspended(allowing("#")), nil) })
+			r.change(allowing("#"), nil)
+			r.publish("plant", 1)
+			r.want("plant")
+			if got := payloads(r.t, other); !slices.Equal(got, []string{"stop", "plant"}) {
+				r.t.Errorf("the other queue has %q", got)
+			}
+		},
+		"a job leaves a member who loses the right while it is published": func(r *absentRights) {
+			jobs := []engine.Subscription{{Filter: topic.MustFilters("", "jobs")[0], QoS: 1, Group: "workers"}}
+			join := func(client string) engine.Session {
+				s := claim(r.t, r.e, client, time.Hour, &quiet{})
+				require.OK(r.t, s.SetRecipient(r.t.Context(), engine.Recipient{OrgGroups: true}))
+				_, err := s.Subscribe(r.t.Context(), jobs)
+				require.OK(r.t, err)
+				return s
+			}
+			require.OK(r.t, join("former").Close(r.t.Context(), engine.Close{Expiry: time.Hour}))
+			var heir engine.Session
+			r.publishDuring("jobs", func() {
+				heir = join("heir")
+				withoutRight := allowing("guest")
+				withoutRight.OrgGroups = true
+				r.change(withoutRight, nil)
+			})
+			time.Sleep(time.Minute)
+			if got := payloads(r.t, heir); !slices.Equal(got, []string{"stop"}) {
+				r.t.Errorf("the other member has %q", got)
+			}
 		},
 		"a suspended subscription keeps nothing that is published between a restart and the answer": func(r *absentRights) {
 			r.change(suspended(allowing("#")), nil)
