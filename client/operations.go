@@ -2288,6 +2288,25 @@ func (c *Client) ListBelongings(ctx context.Context, org string, person string) 
 	return out, err
 }
 
+// ListBlockedKeysQuery chooses what ListBlockedKeys does; what is empty is left out.
+type ListBlockedKeysQuery struct {
+	Limit int64  // The maximum number of results.
+	After string // The next value of the previous page; absent for the first.
+}
+
+// ListBlockedKeys: list the leaked keys that get no certificate.
+func (c *Client) ListBlockedKeys(ctx context.Context, org string, q ListBlockedKeysQuery) (out ListBlockedKey, err error) {
+	v := url.Values{}
+	if q.Limit != 0 {
+		v.Set("limit", strconv.FormatInt(q.Limit, 10))
+	}
+	if q.After != "" {
+		v.Set("after", q.After)
+	}
+	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/blocked-keys"+"?"+v.Encode(), nil, &out)
+	return out, err
+}
+
 // ListBridgeLimits: show a bridge's limits and usage.
 func (c *Client) ListBridgeLimits(ctx context.Context, org string, name string) (out ListLimit, err error) {
 	err = c.Do(ctx, "GET", "/orgs/"+url.PathEscape(org)+"/bridges/"+url.PathEscape(name)+"/limits", nil, &out)

@@ -536,6 +536,12 @@ type Belongings struct {
 	Items  []Belonging `json:"items"`           // An API key stands before all that it owns.
 }
 
+// BlockedKey is as the API has it.
+type BlockedKey struct {
+	Key    string `json:"key"`    // The SHA-256 of the public key, in hexadecimal.
+	Serial string `json:"serial"` // Of a revoked certificate for this key. A key is listed once for each of them.
+}
+
 // Brand is as the API has it.
 type Brand struct {
 	Colour string `json:"colour,omitzero"`
@@ -2392,6 +2398,12 @@ type ListBatch struct {
 type ListBatchDevice struct {
 	Items []BatchDevice `json:"items"`         // Sorted by name or by time.
 	Next  string        `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
+}
+
+// ListBlockedKey is as the API has it.
+type ListBlockedKey struct {
+	Items []BlockedKey `json:"items"`         // Sorted by name or by time.
+	Next  string       `json:"next,omitzero"` // Pass it as after to get the next page; absent on the last.
 }
 
 // ListBridge is as the API has it.

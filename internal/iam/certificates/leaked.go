@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -36,6 +37,32 @@ func CheckKeyNotLeaked(ctx context.Context, from store.Viewer, org auth.OrgID, k
 	}
 	return errs.E(errs.Denied, "this key was revoked as compromised; make a new key on the device, and ask again. "+
 		"If the key has not leaked, its owner can run: keepmq cert revoke --serial %s --reason unspecified", serial)
+}
+
+// A BlockedKey is a leaked key, named as KeyOf does, with the serial number of a revoked certificate for it.
+type BlockedKey struct{ Key, Serial string }
+
+// ScanRow reads the value from a database row.
+func (k *BlockedKey) ScanRow(row store.Scanner) error { return row.Scan(&k.Key, &k.Serial) }
+
+// BlockedKeys returns a page of the keys that an organisation has blocked, and the position of the next.
+func (r *Service) BlockedKeys(ctx context.Context, a iam.Actor, org auth.OrgID, p iam.Page) ([]BlockedKey, string, error) {
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.DeviceRead, rbac.WholeOrg)
+	if err != nil {
+		return nil, "", err
+	}
+	size, err := p.Size()
+	if err != nil {
+		return nil, "", err
+	}
+	after, err := p.Position("blocked-keys", 2)
+	if err != nil {
+		return nil, "", err
+	}
+	const q = `SELECT key_hash, serial FROM leaked_key WHERE org = $1 AND (key_hash, serial) > ($2, $3) ORDER BY key_hash, serial LIMIT $4`
+	all, err := iam.List[BlockedKey](ctx, r.core, q, org, after[0], after[1], size+1)
+	page, next := iam.Cut(all, size, func(k BlockedKey) string { return iam.Cursor("blocked-keys", k.Key, k.Serial) })
+	return page, next, err
 }
 
 // A certifiedKey is the key of one certificate. device is TYPE:ID, or empty if no device is known to have it.

@@ -12,7 +12,7 @@ var Resources = []resource.Resource{{
 	Name:    "device certificate",
 	Subject: "certificates",
 	Routes: `org/certificates org/certificate-standings org/recovery org/revocations org/devices/*/*/certificates /renew
-		/server/renewals org/registered-certificates`,
+		/server/renewals org/registered-certificates org/blocked-keys`,
 	Views:   "org/certificates org/certificate-standings",
 	Actions: "certificate.cloned certificate.readmit certificate.revoke certificate.sign certificate.unregister recovery.update",
 	Opens:   []resource.Opening{{Kind: "device", Actions: "certificate.issue certificate.register", Containment: resource.OwnSteps}},
@@ -25,6 +25,7 @@ var Resources = []resource.Resource{{
 			Devices: resource.WithRowIn("device_certificate")},
 		{Name: "certificate-recovery", Path: "/recovery"},
 		{Name: "revoked-certificates", Path: "/revocations"},
+		{Name: "blocked-keys", Path: "/blocked-keys"},
 		{Name: "registered-certificates", Path: "/registered-certificates?limit=1000"},
 	},
 	Import: []resource.Step{
@@ -32,6 +33,10 @@ var Resources = []resource.Resource{{
 			Apply: resource.Send(http.MethodPut, "/recovery", resource.As[client.Recovery])},
 		{Part: "revoked-certificates", Phase: resource.Settings, Name: "{serial}{fingerprint}", Parallel: true, Restricts: true,
 			Apply: resource.Send(http.MethodPost, "/revocations", resource.Fields("serial", "key", "fingerprint", "reason"))},
+		{Part: "blocked-keys", Phase: resource.Settings, Name: "{serial}", Restricts: true,
+			Apply: resource.Send(http.MethodPost, "/revocations", func(line resource.Object) resource.Object {
+				return line.Only("serial", "key").With("reason", "key-compromise")
+			})},
 		{Part: "registered-certificates", Phase: resource.Trust, Name: "{fingerprint}", Parallel: true,
 			When: func(line resource.Object) bool { return !line.Is("revoked") },
 			Apply: resource.Send(http.MethodPost, "/registered-certificates", func(line resource.Object) resource.Object {

@@ -18,6 +18,8 @@ func (s *server) certificateRoutes(r router) {
 	act(r, "/orgs/{org}/revocations", "revoke-certificates", "Revoke device certificates, or count them in a dry run", s.revokeCertificates)
 	get(r, "/orgs/{org}/revocations", "list-revoked-certificates", "List the revoked certificates that KeepMQ did not issue",
 		byPage(s.registry.Certificates.OutsideRevocations, revokedCertificateOf))
+	get(r, "/orgs/{org}/blocked-keys", "list-blocked-keys", "List the leaked keys that get no certificate",
+		byPage(s.registry.Certificates.BlockedKeys, blockedKeyOf))
 	s.registeredCertificateRoutes(r)
 	get(r, "/orgs/{org}/certificates", "list-ending-certificates", "List devices whose newest certificate expires soon or has expired", s.listEnding)
 	get(r, "/orgs/{org}/certificate-standings", "list-certificate-standings", "Summarise device certificates by type",
@@ -183,3 +185,11 @@ func revokedCertificateOf(x certificates.OutsideRevocation) RevokedCertificate {
 	}
 	return RevokedCertificate{Serial: x.Serial, Key: x.Key, Reason: x.Reason, Created: utc(x.Revoked)}
 }
+
+// BlockedKey is a leaked key, which gets no certificate in the organisation.
+type BlockedKey struct {
+	Key    string `json:"key" doc:"The SHA-256 of the public key, in hexadecimal."`
+	Serial string `json:"serial" doc:"Of a revoked certificate for this key. A key is listed once for each of them."`
+}
+
+func blockedKeyOf(k certificates.BlockedKey) BlockedKey { return BlockedKey(k) }

@@ -92,6 +92,7 @@ PUT /types/pump/schema {"schema": "{\"type\": \"object\"}", "on_invalid": "refus
 PUT /types/pump/decoder {"layout": "rpm:u16be", "events": ["packed"]}
 PATCH /devices/pump/p2 {"disabled": true}
 POST /revocations {"serial": "4711", "key": "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef", "reason": "cessation"}
+POST /revocations {"serial": "4712", "key": "fedcba9876543210fedcba9876543210fedcba9876543210fedcba9876543210", "reason": "key-compromise"}
 POST /revocations {"fingerprint": "abababababababababababababababababababababababababababababababab", "reason": "cessation"}
 POST /registered-certificates {"items": [{"type": "pump", "id": "p1", "fingerprint": "cdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcd"}]}
 POST /locks {"kind": "address", "target": "192.0.2.0/24", "reason": "a scanner"}
