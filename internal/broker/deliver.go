@@ -338,6 +338,9 @@ func (c *conn) sendEntryLocked(e *engine.Entry) (sent, ok bool) {
 		c.sendLocked(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: id})
 	}
 	if c.withholdStoredLocked(e.Message) || !c.writeLocked(e.Message, &e.Delivery, id, e.Sent) {
+		if o.end == nil && c.subs.withholds(e.Message.Topic) {
+			c.reportDiscardedBacklog()
+		}
 		return false, o.end == nil // after the end it stays in the queue
 	}
 	o.inflight.put(id, outgoing{offset: e.Offset, qos: e.Delivery.QoS, freeing: freeing})

@@ -3,6 +3,7 @@ package broker
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt"
@@ -135,4 +136,24 @@ func TestSlowReaderIsReported(t *testing.T) {
 		sender.send(pub("flood", payload, 0, 0))
 	}
 	w.want(t, "slow", "flood", "client.outbound")
+}
+
+func TestDiscardedBacklogIsReported(t *testing.T) {
+	drops := make(chan refusal.Drop, 100)
+	durably(t, func(c *Config) { c.Dropped = func(d refusal.Drop) { drops <- d } }, func(t *testing.T, s *stable) {
+		c := s.resume(mqtt.V5, "c", false, lasting)
+		c.sub("a", 1)
+		c.bye()
+		p := s.connect(mqtt.V5, "p", asV)
+		p.publish("a", "before")
+		s.dir.set(testOrg, "u", func(u *user) { u.spec.Rules = []auth.Rule{{Action: auth.Subscribe, Filter: filter("b")}} })
+		s.resume(mqtt.V5, "c", true, lasting).silent()
+		dropWatch{drops: drops}.want(t, "c", "", "correct its rules")
+
+		p.publish("a", "during") // it is not the client's, so it is no loss
+		synctest.Wait()
+		if len(drops) > 0 {
+			t.Errorf("also reported: %+v", <-drops)
+		}
+	})
 }

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/refusal"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
@@ -67,6 +68,13 @@ func (c *conn) reportSuspended(f topic.Filter) {
 	if c.b.cfg.Refusals != nil {
 		c.record(auth.Subscribe, f.String(), reason)
 	}
+}
+
+// reportDiscardedBacklog reports a queued message that is removed because its subscription is suspended.
+// It leaves out the topic, which the client may no longer know.
+func (c *conn) reportDiscardedBacklog() {
+	c.reportDrop(refusal.Drop{Outbound: true, Reason: "it was queued for a subscription to which the client has since lost the right",
+		Remedy: "If the client is to keep that right, correct its rules. keepmq explain refusals names the subscription."})
 }
 
 // withholdSuspendedLocked reports whether a message is only for suspended subscriptions, and counts it if so.
