@@ -341,7 +341,7 @@ func certRevoke(e *env) *cobra.Command {
 				e.note("Its holder's other certificates stay valid, even with the same key. To revoke them all, use --device or --user.")
 			}
 			if in.Reason == "key-compromise" && (single || in.Device != "") {
-				e.note("Known keys of these certificates are blocked, so the device needs a new key to enrol again.")
+				e.note("A device whose key is blocked needs a new key to enrol again.")
 				e.note("If it cannot change its key, revoke again by --device or --serial, with --reason unspecified.")
 			}
 			if !single && (h.Certificates == 0 || h.Outside > 0) {

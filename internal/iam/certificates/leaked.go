@@ -89,6 +89,10 @@ func blockKeys(ctx context.Context, tx *store.Tx, v Revocation, e *iam.Effect) e
 	if err != nil {
 		return fmt.Errorf("list leaked keys: %w", err)
 	}
+	if len(keys) == 0 {
+		warning.From(ctx).Add("no key was blocked, because this server knows none for what was named; " +
+			"to block the key of a certificate from elsewhere, revoke it by its file, or by serial and key")
+	}
 	distinct := map[string]bool{}
 	for _, k := range keys {
 		const q = `INSERT INTO leaked_key (org, key_hash, serial, device_uid)
@@ -144,10 +148,23 @@ func certifiedKeys(ctx context.Context, tx *store.Tx, v Revocation) ([]certified
 			return nil, err
 		}
 	}
-	if len(keys) == 0 && v.exactKey() != "" { // a certificate from a file, of which the server has no record
-		keys = append(keys, certifiedKey{key: v.Key, serial: v.Serial})
+	if len(keys) > 0 {
+		return keys, nil
 	}
-	return keys, nil
+	return unrecordedKeys(ctx, tx, v)
+}
+
+// unrecordedKeys returns the key of a certificate that the server has never seen, such as one from a file or from before an import.
+// Either v names the key, or an earlier revocation of the same serial number did.
+func unrecordedKeys(ctx context.Context, tx *store.Tx, v Revocation) ([]certifiedKey, error) {
+	if v.exactKey() != "" {
+		return []certifiedKey{{key: v.Key, serial: v.Serial}}, nil
+	}
+	if v.Serial == "" || v.Type+v.Authority != "" { // the earlier revocation does not say whose certificate it was
+		return nil, nil
+	}
+	const q = `SELECT key_hash, serial FROM outside_revocation WHERE org = $1 AND serial = $2 AND key_hash <> '` + AnyKey + `'`
+	return store.Collect(ctx, tx, func(k *certifiedKey) []any { return []any{&k.key, &k.serial} }, q, v.Org, v.Serial)
 }
 
 // unblockKeys unblocks the keys of the device or certificate that v names, also where another certificate has the same key.

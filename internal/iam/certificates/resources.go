@@ -1,6 +1,7 @@
 package certificates
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/keepmq/keepmq/client"
@@ -32,7 +33,7 @@ var Resources = []resource.Resource{{
 		{Part: "certificate-recovery", Phase: resource.Settings, Label: resource.Uncounted, Anonymous: true, Restricts: true,
 			Apply: resource.Send(http.MethodPut, "/recovery", resource.As[client.Recovery])},
 		{Part: "revoked-certificates", Phase: resource.Settings, Name: "{serial}{fingerprint}", Parallel: true, Restricts: true,
-			Apply: resource.Send(http.MethodPost, "/revocations", resource.Fields("serial", "key", "fingerprint", "reason"))},
+			Apply: importRevocation},
 		{Part: "blocked-keys", Phase: resource.Settings, Name: "{serial}", Restricts: true,
 			Apply: resource.Send(http.MethodPost, "/revocations", func(line resource.Object) resource.Object {
 				return line.Only("serial", "key").With("reason", "key-compromise")
@@ -47,3 +48,16 @@ var Resources = []resource.Resource{{
 		{Part: "device-certificates", Text: "Enrol the devices that had certificates of the old server (%d certificates): keepmq device enrol"},
 	},
 }}
+
+// importRevocation repeats a revocation, and leaves its key unblocked whatever the reason. The owner may have
+// lifted the block, so the step after it blocks exactly the keys that were blocked at the export.
+func importRevocation(ctx context.Context, im resource.Importer, line resource.Object) error {
+	revocation := line.Only("serial", "key", "fingerprint", "reason")
+	if err := im.Call(ctx, http.MethodPost, "/revocations", revocation, nil); err != nil {
+		return err
+	}
+	if line.Text("reason") != "key-compromise" || line.Text("serial") == "" {
+		return nil
+	}
+	return im.Call(ctx, http.MethodPost, "/revocations", revocation.With("reason", "unspecified"), nil)
+}

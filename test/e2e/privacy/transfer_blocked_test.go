@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	keepmq "github.com/keepmq/keepmq/client"
@@ -64,4 +65,20 @@ func TestLeakedKeysStayBlockedAfterAMove(t *testing.T) {
 	}
 	to.Typed(remedy+" --yes", "no longer count as leaked")
 	require.OK(t, enrolSensor(to, "leaked", requests["leaked"]))
+
+	// The lifted block stays lifted in the next move, and the other one stays in force.
+	path, _ = export(to, to.Org)
+	from.Keepmq(`blocked keys +1\n`, "org", "import", path, "--id", "copy01", "--name", "Copy")
+	from.Org = "copy01"
+	from.Typed("cert revoke --device sensor:healthy --reason key-compromise --yes", "no key was blocked")
+	require.OK(t, enrolSensor(from, "leaked", requests["leaked"]))
+	if enrolSensor(from, "leaked", requests["deleted"]) == nil {
+		t.Error("a leaked key has got a certificate after the second move")
+	}
+
+	// The owner can take the remedy back.
+	from.Typed(strings.Replace(remedy, "unspecified", "key-compromise --yes", 1), "Revoked")
+	if enrolSensor(from, "leaked", requests["leaked"]) == nil {
+		t.Error("a key that was blocked again has got a certificate")
+	}
 }
