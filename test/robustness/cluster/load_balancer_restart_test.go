@@ -60,7 +60,9 @@ func (c *busyClient) ask(client *http.Client, token, address string) error {
 
 func TestEveryRequestIsAnsweredWhileTheLeaderRestarts(t *testing.T) {
 	t.Parallel()
-	s := newCluster(t, options{config: fmt.Sprintf("proxy: {trusted: [%s]}", balancer.Address)})
+	// This is the guide's configuration. Without the delay, HAProxy still sends connections when the
+	// port closes, and the kernel resets those that the node has not yet accepted.
+	s := newCluster(t, options{config: fmt.Sprintf("proxy: {trusted: [%s]}\nmqtt: {drain_delay: 3s}", balancer.Address)})
 	front := balancer.HAProxy(t, "send-proxy-v2", s.nodes[0].ports(), s.nodes[1].ports(), s.nodes[2].ports())
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
