@@ -65,8 +65,18 @@ func (n *node) hasExited() bool {
 	}
 }
 
+// problemsIn returns the problems that a status lists for the node.
+func (n *node) problemsIn(c health.Cluster) (found []string) {
+	for _, p := range c.Problems {
+		if strings.HasPrefix(p.What, fmt.Sprint(n, " (")) {
+			found = append(found, p.What)
+		}
+	}
+	return found
+}
+
 // A write or a sync of each kind of file fails on a leader and on a follower, once or until that shows.
-// The cluster's status shows it, the node comes back with no more help than a restart after its exit, and nothing is lost.
+// The cluster's status shows a fault that lasts, the node comes back with no more help than a restart after its exit, and nothing is lost.
 func TestSweepOfFailingReplicas(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to trace the nodes")
@@ -108,11 +118,19 @@ func (s *site) failReplica(kind replicaFile, calls string, leads, once bool) {
 		kind.cause(witness)
 		return expect(fault.Hit(), "no call has failed")
 	})
-	witness.status("the status names the node", func(c health.Cluster) bool {
-		return slices.ContainsFunc(c.Problems, func(p health.Problem) bool { return strings.HasPrefix(p.What, fmt.Sprint(n, " (")) })
-	})
+	isBrief := kind.control && once // the node recovers from one failed write to its database, perhaps between two looks at the status
+	if !isBrief {
+		witness.status("the status names the node", func(c health.Cluster) bool {
+			return slices.ContainsFunc(n.problemsIn(c), func(what string) bool {
+				return !strings.Contains(what, "the server was started again") // that is about an earlier fault
+			})
+		})
+	}
 	fault.End()
-	witness.status("the node has recovered or exited", func(c health.Cluster) bool { return n.hasExited() || s.isHealthy(c) })
+	witness.status("the node has recovered or exited", func(c health.Cluster) bool {
+		exits := slices.ContainsFunc(n.problemsIn(c), func(what string) bool { return strings.Contains(what, "so the server stops") })
+		return n.hasExited() || s.isHealthy(c) && !exits
+	})
 	if n.hasExited() {
 		require.OK(s.t, expect(n.exitCode() == 1, "%v has ended with status %d", n, n.exitCode()))
 		n.start()
