@@ -9,6 +9,7 @@ import (
 	"encoding/pem"
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"testing"
 
@@ -59,20 +60,33 @@ func TestEdgeFillsTheGap(t *testing.T) {
 	d.Recorded("sensor-1", channels.Items[0].Channel, len(times(d))+8)
 	stop()
 	want := times(d)
+	d.Server.Stop()
+	unaware := filepath.Join(t.TempDir(), "usb") // the place as it is if the renewal does not reach it
+	fixture.Run(t, "cp", "-a", usb, unaware)
+	d.Start()
 	if !renewEdge(d) {
 		t.Fatal("cannot renew")
 	}
-	d.Server.Kill()
+	d.Server.Stop()
 
-	c := d.Restored(usb, nil)
-	var old struct{ Items []struct{ Serial string } }
-	c.API.Call(http.MethodGet, device+"/certificates", nil, &old)
-	c.API.Call(http.MethodDelete, device+"/certificates/"+old.Items[0].Serial, nil, nil)
-	if renewEdge(c) {
-		t.Fatal("the successor of a revoked certificate was accepted")
+	for place, known := range map[string]int{unaware: 1, usb: 2} {
+		c := d.Restored(place, nil)
+		var listed struct{ Items []struct{ Serial string } }
+		c.API.Call(http.MethodGet, device+"/certificates", nil, &listed)
+		if len(listed.Items) != known {
+			t.Fatalf("the restored server lists %d certificates, want %d", len(listed.Items), known)
+		}
+		for _, certificate := range listed.Items {
+			c.API.Call(http.MethodDelete, device+"/certificates/"+certificate.Serial, nil, nil)
+		}
+		if renewEdge(c) {
+			t.Fatalf("the device renews although its %d listed certificates are revoked", known)
+		}
+		c.Server.Stop()
 	}
 
-	c = d.Restored(usb, nil)
+	usb = unaware
+	c := d.Restored(usb, nil)
 	c.Edge("")
 	filled := func() bool { got := times(c); return len(got) > len(want) && slices.Equal(got[:len(want)], want) }
 	c.Await("the gap is filled", filled)
