@@ -13,6 +13,8 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/operations/backup/archive"
+	"github.com/keepmq/keepmq/internal/operations/backup/place"
+	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -72,6 +74,20 @@ func (s *Service) FindRollback(ctx context.Context) (*Rollback, error) {
 	if err != nil {
 		return nil, err
 	}
+	return s.findRollback(ctx, set), nil
+}
+
+// FindRollbackIn is FindRollback for a server that does not run. It changes nothing.
+func FindRollbackIn(ctx context.Context, tx *store.Tx, ring *keyring.Ring, open func(context.Context, place.Access) (place.Place, error)) (*Rollback, error) {
+	s := &Service{Config: Config{Stores: Stores{Ring: ring}, OpenPlace: open}}
+	set, err := s.read(ctx, tx)
+	if err != nil {
+		return nil, err
+	}
+	return s.findRollback(ctx, set), nil
+}
+
+func (s *Service) findRollback(ctx context.Context, set *settings) *Rollback {
 	ctx, cancel := context.WithTimeout(ctx, rollbackCheckTime)
 	defer cancel()
 	var known []time.Time
@@ -85,11 +101,11 @@ func (s *Service) FindRollback(ctx context.Context) (*Rollback, error) {
 		case <-ctx.Done():
 		case address := <-witnesses:
 			if address != "" {
-				return &Rollback{Place: address, Complete: slices.MaxFunc(known, time.Time.Compare)}, nil
+				return &Rollback{Place: address, Complete: slices.MaxFunc(known, time.Time.Compare)}
 			}
 		}
 	}
-	return nil, nil
+	return nil
 }
 
 // placeWithRollback returns the address of a place if the place shows evidence of a rollback. Errors are left for the next backup to report.

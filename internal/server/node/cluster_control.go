@@ -131,7 +131,7 @@ func (t *controlTerm) openStores(ctx context.Context) error {
 func (t *controlTerm) checkRollbackAtStart(ctx context.Context) error {
 	// A standby is better evidence than a backup, and an election in a running cluster must not wait to read backups.
 	if t.member.started.Load() || t.HasStandby() {
-		return t.recordOlderDatabase(ctx)
+		return t.recordAcceptedRollback(ctx)
 	}
 	return t.checkRollback(ctx)
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/replica"
+	"github.com/keepmq/keepmq/internal/operations/backup"
+	"github.com/keepmq/keepmq/internal/operations/backup/place"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -35,17 +37,21 @@ type installationCheck struct {
 	shared    bool   // the nodes of a cluster share one PostgreSQL database
 	promoted  bool   // a standby has just taken over, so the checkpoint among the artifacts may be ahead of its database
 	joins     bool   // the folder may be empty, because it gets its keys from a cluster
-	withKey   bool   // inspect also tries the master key, as a start does next
+	withKey   bool   // inspect also tries the master key and asks the places of backups, as a start does next
+	stamped   bool   // the database is PostgreSQL, and has the stamp of a single server's folder
 	accept    string // config.Config.AcceptRollback
 
-	// acceptedAt is set by compare if the database is older, and the operator has accepted that. It is the time of its last change.
+	peers map[string]config.Peer // the roles that run in other processes
+
+	// acceptedAt is set by compare if the database or the folder is older, and the operator has accepted that. It is the time of its last change.
 	acceptedAt time.Time
 }
 
 func newInstallationCheck(c config.Config) *installationCheck {
 	f := &folder{path: c.Data}
 	x := &installationCheck{folder: f, artifacts: f.join(artifactsFolder), member: exists(f.join(clusterFolder + "/0")), accept: c.AcceptRollback}
-	x.joins = len(c.Cluster.Seeds) > 0
+	x.joins, x.peers = len(c.Cluster.Seeds) > 0, c.Link.Peers
+	x.stamped = !x.member && c.Store.Driver == config.Postgres
 	x.shared = x.member && c.Store.Driver == config.Postgres
 	if x.member {
 		states, _ := filepath.Glob(f.join(clusterFolder + "/0/state-*")) // the pattern is valid
@@ -56,7 +62,7 @@ func newInstallationCheck(c config.Config) *installationCheck {
 	return x
 }
 
-// wentBack reports whether the database is older, and its accepted rollback is not recorded yet.
+// wentBack reports whether the database or the folder is older, and its accepted rollback is not recorded yet.
 func (x *installationCheck) wentBack() bool { return !x.acceptedAt.IsZero() }
 
 // ownCheckpointIn returns the folder of the checkpoint that speaks for this process. A node's own is from when it last led,
@@ -87,7 +93,7 @@ func (x *installationCheck) inspect(ctx context.Context, c config.Store) (refusa
 	compare := func(tx *store.Tx, schema int64) (err error) {
 		refusal, err = x.compare(ctx, tx, schema)
 		if refusal == nil && err == nil && x.withKey && !x.member && !x.joins && schema > 0 {
-			refusal = keyring.CheckFile(ctx, tx, x.folder.path)
+			refusal = x.tryKeyAndPlaces(ctx, tx, schema)
 		}
 		return err
 	}
@@ -107,6 +113,19 @@ func (x *installationCheck) inspect(ctx context.Context, c config.Store) (refusa
 	}
 	err = sqlite.Inspect(ctx, x.folder.join(sqliteFile), compare)
 	return refusal, err
+}
+
+// tryKeyAndPlaces returns the error with which a start would end when it opens the master key, or asks the places of its backups.
+func (x *installationCheck) tryKeyAndPlaces(ctx context.Context, tx *store.Tx, schema int64) error {
+	ring, err := keyring.Inspect(ctx, tx, x.folder.path)
+	if _, elsewhere := x.peers[config.RoleBackup]; ring == nil || elsewhere || x.wentBack() || schema != sqlite.Version() {
+		return err
+	}
+	found, err := backup.FindRollbackIn(ctx, tx, ring, place.Open)
+	if found == nil || x.folder.inUse() { // a running server may have claimed the place since tx began
+		return err
+	}
+	return refuseRollback(x.accept, found.Complete, evidenceOf(found))
 }
 
 // compare returns the reason why the database of tx must not be used with the folder, or nil. schema is 0 if the database has no tables.
@@ -140,7 +159,13 @@ func (x *installationCheck) compare(ctx context.Context, tx *store.Tx, schema in
 			return refusal, err
 		}
 	}
-	if refusal := x.folder.refuseOtherStores(); refusal != nil {
+	if x.member {
+		return nil, nil // the other stores are replicated
+	}
+	if refusal, err := x.refuseOlderFolder(ctx, tx); refusal != nil || err != nil {
+		return refusal, err
+	}
+	if refusal := x.folder.refuseOtherStores(x.peers); refusal != nil {
 		return refusal, nil
 	}
 	return x.refuseVanishedArtifacts(ctx, tx, schema)
@@ -171,9 +196,26 @@ func (x *installationCheck) refuseOlder(ctx context.Context, tx *store.Tx) (refu
 	return refusal, nil
 }
 
+// refuseOlderFolder compares the stamps of the folder and of PostgreSQL; see stampFile.
+func (x *installationCheck) refuseOlderFolder(ctx context.Context, tx *store.Tx) (refusal, err error) {
+	if !x.stamped || x.wentBack() || x.folder.stamp() == 0 {
+		return nil, nil
+	}
+	known, err := postgres.FolderStamp(ctx, tx)
+	own := x.folder.stamp() // read last, because a running server writes it first
+	if err != nil || own >= known {
+		return nil, err
+	}
+	refusal = refuseRollback(x.accept, time.UnixMilli(own), "its database has seen a newer data folder, with later messages and readings. Put that one back")
+	if refusal == nil {
+		x.acceptedAt = time.UnixMilli(own)
+	}
+	return refusal, nil
+}
+
 // refuseVanishedArtifacts refuses an empty folder in place of the artifacts' files, which usually means that a disk is not mounted.
 func (x *installationCheck) refuseVanishedArtifacts(ctx context.Context, tx *store.Tx, schema int64) (refusal, err error) {
-	if x.member || !x.folder.established() || !x.folder.isEmpty(artifactsFolder) {
+	if !x.folder.established() || !x.folder.isEmpty(artifactsFolder) {
 		return nil, nil
 	}
 	versions, err := artifact.CountAll(ctx, tx, schema)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/background"
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/operations/backup"
 	"github.com/keepmq/keepmq/internal/server/config"
 	"github.com/keepmq/keepmq/internal/storage/store/postgres"
 )
@@ -25,25 +26,26 @@ const (
 
 // checkRollback refuses to start a server that has gone back in time, unless its operator has accepted that.
 func (n *Node) checkRollback(ctx context.Context) error {
-	if err := n.recordOlderDatabase(ctx); err != nil {
+	if err := n.recordAcceptedRollback(ctx); err != nil {
 		return err
 	}
 	found, err := n.services.Backups.FindRollback(ctx)
-	if err != nil {
+	if err != nil || found == nil {
 		return err
 	}
-	if found != nil {
-		evidence := fmt.Sprintf("it has used %s later than it remembers, so what was revoked since would be back. "+
-			"Put the newest data folder back, or restore the newest backup with keepmq restore", found.Place)
-		if err := n.acceptRollback(ctx, found.Complete, evidence); err != nil {
-			return err
-		}
+	if err := refuseRollback(n.config.AcceptRollback, found.Complete, evidenceOf(found)); err != nil {
+		return err
 	}
-	return nil
+	return n.recordRollback(ctx, found.Complete)
 }
 
-// recordOlderDatabase records the rollback that installationCheck has let pass, if there is one.
-func (n *Node) recordOlderDatabase(ctx context.Context) error {
+func evidenceOf(found *backup.Rollback) string {
+	return fmt.Sprintf("it has used %s later than it remembers, so what was revoked since would be back. "+
+		"Put the newest data folder back, or restore the newest backup with keepmq restore", found.Place)
+}
+
+// recordAcceptedRollback records the rollback that installationCheck has let pass, if there is one.
+func (n *Node) recordAcceptedRollback(ctx context.Context) error {
 	if !n.installation.wentBack() {
 		return nil
 	}
@@ -55,14 +57,6 @@ func (n *Node) recordOlderDatabase(ctx context.Context) error {
 		return folderError(n.folder.path, err)
 	}
 	return n.saveAuditTail(ctx)
-}
-
-// acceptRollback records a rollback if the configuration accepts it. Otherwise it returns an error that explains how to accept it.
-func (n *Node) acceptRollback(ctx context.Context, complete time.Time, evidence string) error {
-	if err := refuseRollback(n.config.AcceptRollback, complete, evidence); err != nil {
-		return err
-	}
-	return n.recordRollback(ctx, complete)
 }
 
 // refuseRollback returns nil if accept is the name of the rollback to the time complete.
@@ -100,21 +94,10 @@ func (f *folder) stamp() int64 {
 	return stamp
 }
 
-// checkStamp compares the stamps of the folder and of PostgreSQL, and has them advanced until the server stops.
-func (s *single) checkStamp(ctx context.Context) error {
-	db, ok := s.db.(*postgres.DB)
-	if !ok {
+// keepStamping has the stamps of the folder and of PostgreSQL advanced until the server stops.
+func (s *single) keepStamping(ctx context.Context) error {
+	if _, ok := s.db.(*postgres.DB); !ok {
 		return nil
-	}
-	known, err := db.FolderStamp(ctx)
-	if err != nil {
-		return err
-	}
-	if own := s.folder.stamp(); own != 0 && own < known {
-		const evidence = "its database has seen a newer data folder, with later messages and readings. Put that one back"
-		if err := s.acceptRollback(ctx, time.UnixMilli(own), evidence); err != nil {
-			return err
-		}
 	}
 	_ = s.saveStamp(ctx) // the job tries again, and logs why not
 	job := background.Job{Do: s.saveStamp, Every: stampEvery, Failure: "cannot note the age of the data folder", Warn: true}

@@ -28,7 +28,7 @@ func openSingle(ctx context.Context, n *Node) error {
 	n.addLoop("memory", func(ctx context.Context) { giveBack(ctx, n.engine.Pack) })
 	return runSteps(ctx,
 		s.openOffline, n.prepareServing,
-		n.checkRollback, s.checkStamp, s.markStores,
+		n.checkRollback, s.keepStamping, s.markStores,
 		s.own.listen, n.listenHTTPS,
 		n.bootstrap, n.reissueCodes,
 	)

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/server/config"
 )
 
 // The stores of messages and readings may be on disks of their own, which can come back from a snapshot or be mixed up. So a single
@@ -16,8 +17,6 @@ import (
 // marks are never behind the folder's, also after a crash. A store without a mark is new, or from an earlier release, and is not judged.
 
 const markFile = "starts"
-
-var markedStores = []string{messagesFolder, historyFolder}
 
 // A folderMark names a data folder, and counts its marks.
 type folderMark struct {
@@ -39,22 +38,25 @@ func (f *folder) readMark(dir string) (m folderMark, found bool) {
 	return m, err == nil && m.text() == string(text)
 }
 
-// refuseOtherStores refuses a store that is older than the folder, is that of another folder, or looks like a disk that is not mounted.
-// One that is missing altogether has been moved away, as the manual advises for damage.
-func (f *folder) refuseOtherStores() error {
+// refuseOtherStores refuses a store that is missing, empty, older than the folder, or that of another folder.
+// peers are the roles in other processes, which have their stores with them.
+func (f *folder) refuseOtherStores(peers map[string]config.Peer) error {
 	own, found := f.readMark(".")
 	if !found {
 		return nil
 	}
-	for _, dir := range markedStores {
-		if _, err := os.Lstat(f.join(dir)); err == nil && f.isEmpty(dir) { // also a link that leads nowhere
-			return errs.E(errs.Conflict, "data folder %s: %s is empty. Nothing was changed. Mount its disk, or restore a backup. "+
-				"To go on without what it had, delete the file %s", f.path, dir, f.join(markFile))
+	for _, x := range storeFolders {
+		if _, elsewhere := peers[x.role]; elsewhere || !f.lacks(peerFilePrefix+x.role) {
+			continue
 		}
-		m, marked := f.readMark(dir)
+		if f.isEmpty(x.dir) {
+			return errs.E(errs.Conflict, "data folder %s: %s is missing or empty. Nothing was changed. Mount its disk, put it back, or restore a backup. "+
+				"To go on without %s, delete the file %s", f.path, x.dir, x.contents, f.join(markFile))
+		}
+		m, marked := f.readMark(x.dir)
 		if marked && (m.series != own.series || m.count < own.count) {
 			return errs.E(errs.Conflict, "data folder %s: %s is an older copy, or belongs to another installation. Nothing was changed. "+
-				"Mount or put back the right one, or restore a backup. To go on without what it lacks, delete the file %s in it", f.path, dir, markFile)
+				"Mount or put back the right one, or restore a backup. To go on without what it lacks, delete the file %s in it", f.path, x.dir, markFile)
 		}
 	}
 	return nil
@@ -68,8 +70,8 @@ func (f *folder) renewMarks() error {
 	}
 	m.count++
 	text := []byte(m.text())
-	for _, dir := range markedStores {
-		if err := (&folder{path: f.join(dir)}).write(markFile, text, 0o600); err != nil {
+	for _, x := range storeFolders {
+		if err := (&folder{path: f.join(x.dir)}).write(markFile, text, 0o600); err != nil {
 			return err
 		}
 	}

@@ -77,7 +77,7 @@ func (s *stores) openOwnDatabase(ctx context.Context, peers map[string]*rolelink
 // VanishedStores names the stores that a start with c would report as lost, and would begin anew.
 func VanishedStores(c config.Config) []string {
 	f := &folder{path: c.Data}
-	if !f.established() || !f.isEmpty(clusterFolder) || f.refuseOtherStores() != nil {
+	if !f.established() || !f.isEmpty(clusterFolder) || f.refuseOtherStores(c.Link.Peers) != nil {
 		return nil
 	}
 	var warnings []string

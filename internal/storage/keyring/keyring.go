@@ -82,24 +82,28 @@ func OpenWith(ctx context.Context, master *Master, db store.DB) (*Ring, error) {
 	return r, nil
 }
 
-// CheckFile returns the error that Open would have for the master key in dir, and changes nothing. It leaves out a key that a service protects.
-func CheckFile(ctx context.Context, tx *store.Tx, dir string) error {
+// Inspect opens the installation's key as Open would, and changes nothing. The result opens the installation's secrets, and
+// has no keys of organisations. It is nil if there is no key yet, or if a service protects the master key in dir.
+func Inspect(ctx context.Context, tx *store.Tx, dir string) (*Ring, error) {
 	wrapped, err := store.Column[[]byte](ctx, tx, `SELECT wrapped FROM data_key WHERE name = $1`, installation)
 	if err != nil || len(wrapped) == 0 {
-		return err
+		return nil, err
 	}
 	r := &Ring{master: NewMaster(dir, nil)}
 	if missing(r.master.path) {
-		return r.master.errMissing(fs.ErrNotExist)
+		return nil, r.master.errMissing(fs.ErrNotExist)
 	}
 	if p, err := ReadProtection(dir); err != nil || p.Kind != File {
-		return err
+		return nil, err
 	}
 	if err := r.master.Load(ctx); err != nil {
-		return err
+		return nil, err
 	}
-	_, err = r.decrypt(installation, wrapped[0])
-	return err
+	r.own, err = r.decrypt(installation, wrapped[0])
+	if err != nil {
+		return nil, err
+	}
+	return r, nil
 }
 
 // Master returns the master key.

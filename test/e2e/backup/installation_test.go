@@ -229,18 +229,21 @@ func TestRestoredFolderRefusesAnotherDatabase(t *testing.T) {
 	refusesToStart(t, d, "the database is missing or empty")
 }
 
-func TestCheckNamesAVanishedHistory(t *testing.T) {
+func TestVanishedStoresAreRefused(t *testing.T) {
 	t.Parallel()
 	d := fixture.NewFleet(t)
-	d.Server.Stop()
-	d.Keepmq("^The configuration is good", "serve", "--check", "--data", d.Dir)
-	require.OK(t, os.RemoveAll(filepath.Join(d.Dir, "history")))
-	d.Keepmq("history is missing or empty, so a start would go on without all recorded readings", "serve", "--check", "--data", d.Dir)
+	for _, name := range []string{"history", "messages"} {
+		d.Server.Stop()
+		d.Keepmq("^The configuration is good", "serve", "--check", "--data", d.Dir)
+		require.OK(t, os.RemoveAll(filepath.Join(d.Dir, name)))
+		refusesToStart(t, d, name+" is missing or empty. Nothing was changed")
+		require.OK(t, os.Mkdir(filepath.Join(d.Dir, name), 0o700)) // as a mount point
+		refusesToStart(t, d, name+" is missing or empty. Nothing was changed")
 
-	require.OK(t, os.Mkdir(filepath.Join(d.Dir, "history"), 0o700)) // as a mount point
-	refusesToStart(t, d, "history is empty. Nothing was changed. Mount its disk")
-	require.OK(t, os.Remove(filepath.Join(d.Dir, "starts")))
-	d.Start()
+		require.OK(t, os.Remove(filepath.Join(d.Dir, "starts")))
+		d.Keepmq(name+" is missing or empty, so a start would go on without all", "serve", "--check", "--data", d.Dir)
+		d.Start()
+	}
 }
 
 func TestOlderArtifactsAreReported(t *testing.T) {

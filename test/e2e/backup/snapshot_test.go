@@ -28,6 +28,7 @@ func rollBack(t *testing.T, d *fixture.Installation, reason string, meanwhile fu
 	require.OK(t, os.Rename(snapshot, d.Dir))
 
 	usual := d.Args
+	d.Keepmq(reason, slices.Concat([]string{"serve", "--check", "--data", d.Dir}, usual)...)
 	_, err := server.Try(t, d.Dir, slices.Concat(usual, []string{"--accept-rollback", "20200101T000000Z"})...)
 	if err == nil || !strings.Contains(err.Error(), reason) {
 		t.Fatalf("a start from the snapshot: %v", err)

@@ -269,8 +269,8 @@ func (h *holder) close() error {
 }
 
 // FolderStamp returns what SetFolderStamp has stored, or 0.
-func (db *DB) FolderStamp(ctx context.Context) (int64, error) {
-	return store.Value[int64](store.ForAll(ctx), db, `SELECT folder_stamp FROM store_holder WHERE id = 1`)
+func FolderStamp(ctx context.Context, from store.Viewer) (int64, error) {
+	return store.Value[int64](store.ForAll(ctx), from, `SELECT folder_stamp FROM store_holder WHERE id = 1`)
 }
 
 // SetFolderStamp notes which state of the server's data folder belongs to the database.

@@ -45,7 +45,7 @@ func TestNewConnectionsUseThePresentPasswordAndCA(t *testing.T) {
 		t.Helper()
 		pgtest.Exec(t, admin, disconnect)
 		require.Eventually(t, 30*time.Second, "the error says: "+want, func() bool {
-			_, err := db.FolderStamp(t.Context())
+			_, err := postgres.FolderStamp(t.Context(), db)
 			return strings.Contains(errs.Message(err), want)
 		})
 	}
