@@ -162,6 +162,9 @@ func (s *Service) post(ctx context.Context, d Delivery, c Contact, p payload, o 
 		return err
 	}
 	to := c.chatDestination(url)
+	if s.isCopy(ctx, d.Org) {
+		name = "Restored copy of " + name
+	}
 	request, err := s.request(d, p, to, name)
 	if err != nil {
 		return err

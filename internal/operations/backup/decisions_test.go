@@ -275,3 +275,26 @@ func TestFailureBeforeATakeOverOrANewKeyPausesNothingAfterIt(t *testing.T) {
 	in.replaceKey()
 	expectNew("a new key")
 }
+
+func TestRestoredServerAlertsOnceItsOwnRevocationsReachNoPlace(t *testing.T) {
+	t.Parallel()
+	in, ctx := newInstallation(t), t.Context()
+	plant := in.newOrg("Plant")
+	in.addPump(plant, "1", 1)
+	in.backUp()
+	in.remember()(tokenRestored)
+	require.OK(t, in.noteRestoredJournal(ctx))
+	problem := func() string {
+		require.OK(t, in.publishToAll(ctx))
+		return in.status().Places[0].Problem(time.Now().Add(journalLate + time.Minute))
+	}
+	if got := problem(); got != "" {
+		t.Errorf("a copy that has decided nothing has the problem %q", got)
+	}
+	require.OK(t, in.Registry.Orgs.SetOrgDisabled(ctx, in.admin, plant, true))
+	if got := problem(); !strings.Contains(got, "revocations cannot be written") {
+		t.Errorf("after a decision, the problem is %q", got)
+	}
+	require.OK(t, in.backUpEverywhere(true))
+	require.Eventually(t, time.Minute, "the problem ends with the take-over", func() bool { return problem() == "" })
+}

@@ -48,6 +48,8 @@ type journalContent struct {
 	Key     []byte // the installation's, whose later generations may have sealed values in the entries
 }
 
+const notTakenOver = "this restored server writes nothing here until you run keepmq backup create --take-over"
+
 // awaitsTakeOver reports whether the place came with the restore of this server, and so may still be the original's.
 func (t *target) awaitsTakeOver() bool { return slices.Contains(t.Tokens, tokenRestored) }
 
@@ -93,6 +95,9 @@ func (s *Service) publishToAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := s.noteUnpublished(ctx, set); err != nil {
+		return err
+	}
 	ours := slices.DeleteFunc(set.Targets, func(t *target) bool { return len(t.Tokens) == 0 || t.awaitsTakeOver() })
 	if len(ours) == 0 {
 		return nil
@@ -125,6 +130,27 @@ func (s *Service) publishToAll(ctx context.Context) error {
 	select {
 	case <-done:
 	case <-time.After(publishPatience):
+	}
+	return nil
+}
+
+// noteUnpublished marks the places that await a take-over as lacking decisions, once the restored server has made one of its own.
+// Until then it may be a copy for a test, which should trouble nobody.
+func (s *Service) noteUnpublished(ctx context.Context, set *settings) error {
+	for _, t := range set.Targets {
+		if !t.awaitsTakeOver() || t.JournalError != "" {
+			continue
+		}
+		decided, err := decision.AnyAfter(store.ForAll(ctx), s.DB, set.RestoredUpTo)
+		if err != nil || !decided {
+			return err
+		}
+		err = s.note(ctx, system(), t.Address, "", nil, func(stored *target) {
+			stored.JournalError, stored.JournalFailed = notTakenOver, time.Now()
+		})
+		if err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -136,7 +136,7 @@ func (src *Source) Finish(ctx context.Context, dir string, into Stores, rules de
 		return err
 	}
 	gap := newGap(src.Time)
-	return into.change(ctx, func(tx *store.Tx, set *settings) (err error) {
+	err := into.change(ctx, func(tx *store.Tx, set *settings) (err error) {
 		for _, t := range set.Targets {
 			t.Tokens = []string{tokenRestored} // the original may still run
 		}
@@ -155,6 +155,25 @@ func (src *Source) Finish(ctx context.Context, dir string, into Stores, rules de
 			return err
 		}
 		return src.quarantineLost(ctx, tx)
+	})
+	if err != nil {
+		return err
+	}
+	return into.noteRestoredJournal(ctx)
+}
+
+// noteRestoredJournal records where the restored journal ends, so that the new server can tell its own decisions from it.
+func (s Stores) noteRestoredJournal(ctx context.Context) error {
+	if err := decision.Stamp(ctx, s.DB, 0); err != nil {
+		return err
+	}
+	latest, err := decision.Latest(store.ForAll(ctx), s.DB)
+	if err != nil {
+		return err
+	}
+	return s.change(ctx, func(_ *store.Tx, set *settings) error {
+		set.RestoredUpTo = latest
+		return nil
 	})
 }
 

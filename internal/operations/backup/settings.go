@@ -94,6 +94,8 @@ type settings struct {
 	LaterKey      string // the fingerprint of the key that a place has seen last; Recipient is used only if it matches
 
 	KnownUpTo int64 // in a restored server: the highest stamp of the original's journal that it has, or whose loss was accepted
+
+	RestoredUpTo int64 // in a restored server: the highest stamp of its journal when the restore ended
 }
 
 type target struct {
@@ -208,7 +210,7 @@ func (s *Service) Status(ctx context.Context, a iam.Actor) (Status, error) {
 	for _, t := range set.Targets {
 		t.OnDataDisk = s.onDataDisk(t.Address)
 		if t.awaitsTakeOver() {
-			t.JournalError = "this restored server writes nothing here until you run keepmq backup create --take-over"
+			t.JournalError = notTakenOver
 		}
 		out.Places = append(out.Places, t.Place)
 	}

@@ -140,6 +140,14 @@ func Latest(ctx context.Context, from store.Viewer) (int64, error) {
 	return store.Value[int64](ctx, from, q)
 }
 
+// AnyAfter reports whether an entry has no stamp, or one above after.
+func AnyAfter(ctx context.Context, from store.Viewer, after int64) (bool, error) {
+	return store.Read(ctx, from, func(tx *store.Tx) (bool, error) {
+		entries, err := readBoth(ctx, tx, `decided_at = 0 OR decided_at > $1 LIMIT 1`, after)
+		return len(entries) > 0, err
+	})
+}
+
 // stampBatch is how many entries of each table share a transaction and a stamp.
 const stampBatch = 1000
 
