@@ -989,9 +989,9 @@ func (c *Client) ExportAlarms(ctx context.Context, org string, q ExportAlarmsQue
 // ExportAuditQuery chooses what ExportAudit does; what is empty is left out.
 type ExportAuditQuery struct {
 	Org            string    // Only this organisation. Without it, an administrator gets the installation's entries. For an organisation they do not belong to, they get what administrators did to it.
-	Actor          string    // Who did it, as kind:org:id.
+	Actor          string    // Who did it: kind:org:id, or only an id, a name or a person's e-mail address.
 	Action         string    // An action such as device.create, or a prefix that ends with a dot: device.
-	Target         string    // What it was done to.
+	Target         string    // What it was done to: an id, a name or a person's e-mail address. A device's id needs no type.
 	Address        string    // Where the request came from.
 	Request        string    // The X-Request-Id of the request.
 	From           time.Time // Not earlier than this.
@@ -2183,9 +2183,9 @@ type ListAuditQuery struct {
 	Limit   int64     // The maximum number of results.
 	After   string    // The next value of the previous page; absent for the first.
 	Org     string    // Only this organisation. Without it, an administrator gets the installation's entries. For an organisation they do not belong to, they get what administrators did to it.
-	Actor   string    // Who did it, as kind:org:id.
+	Actor   string    // Who did it: kind:org:id, or only an id, a name or a person's e-mail address.
 	Action  string    // An action such as device.create, or a prefix that ends with a dot: device.
-	Target  string    // What it was done to.
+	Target  string    // What it was done to: an id, a name or a person's e-mail address. A device's id needs no type.
 	Address string    // Where the request came from.
 	Request string    // The X-Request-Id of the request.
 	From    time.Time // Not earlier than this.

@@ -304,17 +304,20 @@ type AuditCheckpoint struct {
 
 // AuditEvent is as the API has it.
 type AuditEvent struct {
-	Action    string         `json:"action"`
-	Actor     string         `json:"actor"`            // Who did it, as kind:org:id.
-	Address   string         `json:"address,omitzero"` // Where the request came from.
-	Detail    map[string]any `json:"detail,omitzero"`
-	Number    int64          `json:"number"` // Its place in the record, from 0.
-	Org       string         `json:"org,omitzero"`
-	Pseudonym string         `json:"pseudonym,omitzero"` // What stands for the actor, if that is a person who was deleted.
-	Redacted  bool           `json:"redacted,omitzero"`  // A deleted person's data was removed from it.
-	Request   string         `json:"request,omitzero"`   // The X-Request-Id of the request.
-	Target    string         `json:"target,omitzero"`
-	Time      time.Time      `json:"time"`
+	Action     string         `json:"action"`
+	Actor      string         `json:"actor"`               // Who did it, as kind:org:id.
+	ActorName  string         `json:"actor_name,omitzero"` // The name of the actor, if that is a person or an API key, also after they have left.
+	Address    string         `json:"address,omitzero"`    // Where the request came from.
+	Detail     map[string]any `json:"detail,omitzero"`
+	Number     int64          `json:"number"` // Its place in the record, from 0.
+	Org        string         `json:"org,omitzero"`
+	OrgName    string         `json:"org_name,omitzero"`  // The present name of the organisation.
+	Pseudonym  string         `json:"pseudonym,omitzero"` // What stands for the actor, if that is a person who was deleted.
+	Redacted   bool           `json:"redacted,omitzero"`  // A deleted person's data was removed from it.
+	Request    string         `json:"request,omitzero"`   // The X-Request-Id of the request.
+	Target     string         `json:"target,omitzero"`
+	TargetName string         `json:"target_name,omitzero"` // The name of the target, if that is a person, an API key or the organisation.
+	Time       time.Time      `json:"time"`
 }
 
 // AuditRetention is as the API has it.

@@ -180,11 +180,12 @@ func auditList(e *env) *cobra.Command {
 	var f auditFilter
 	var ids bool
 	c := newCommand("list", "Search the server's audit log or, with --org, an organisation's", args(0, 0))
-	c.Example = "  keepmq audit list --action device. --since 24h\n" +
-		"  keepmq audit list --target pump:p1 --since 2026-01-01 --until 2026-02-01"
+	c.Example = "  keepmq audit list --org abc123 --action device. --since 24h\n" +
+		"  keepmq audit list --org abc123 --actor ann@example.com --action signin\n" +
+		"  keepmq audit list --org abc123 --target p1 --since 2026-01-01 --until 2026-02-01"
 	pageFlags(c, &f.Limit, &f.After)
 	f.flags(c)
-	c.Flags().BoolVar(&ids, "ids", false, "show ids in place of names, as --actor and --target take them")
+	c.Flags().BoolVar(&ids, "ids", false, "show ids in place of names")
 	return e.withServer(c, func(ctx context.Context, r *remote, _ []string) error {
 		org, err := r.findOrg(ctx, first(e.org, e.getenv("KEEPMQ_ORG")))
 		if err != nil {
@@ -194,11 +195,7 @@ func auditList(e *env) *cobra.Command {
 		if err := f.parseTimes(c); err != nil {
 			return err
 		}
-		var names auditNames
-		if !ids && !e.json {
-			names = r.auditNames(ctx, org)
-		}
-		if err := e.search(ctx, r, f.ListAuditQuery, names); err != nil || org != "" || e.key != "" {
+		if err := e.search(ctx, r, f.ListAuditQuery, ids); err != nil || org != "" || e.key != "" {
 			return err
 		}
 		e.noteOnce("These are the installation's entries. For an organisation's: keepmq audit list --org ID")
@@ -208,7 +205,7 @@ func auditList(e *env) *cobra.Command {
 
 // search asks for more until the page is full: one answer may have less than
 // was asked for and not be the last.
-func (e *env) search(ctx context.Context, r *remote, q client.ListAuditQuery, names auditNames) error {
+func (e *env) search(ctx context.Context, r *remote, q client.ListAuditQuery, ids bool) error {
 	all := list[json.RawMessage]{Items: []json.RawMessage{}}
 	for {
 		_, err := r.pagedAPI().ListAudit(ctx, q)
@@ -220,12 +217,12 @@ func (e *env) search(ctx context.Context, r *remote, q client.ListAuditQuery, na
 		q.After = l.Next
 		all.Items, all.Next = append(all.Items, l.Items...), l.Next
 		if l.Next == "" || q.Limit <= 0 {
-			return e.showAudit(all, names)
+			return e.showAudit(all, ids)
 		}
 	}
 }
 
-func (e *env) showAudit(l list[json.RawMessage], names auditNames) error {
+func (e *env) showAudit(l list[json.RawMessage], ids bool) error {
 	if e.json {
 		return e.printValue(l)
 	}
@@ -237,8 +234,16 @@ func (e *env) showAudit(l list[json.RawMessage], names auditNames) error {
 	}
 	head := []string{"NUMBER", "TIME", "ORG", "WHO", "WHAT", "TO", "FROM"}
 	return printPage(e, events, l.Next, head, func(x client.AuditEvent) []string {
-		when, who := x.Time.Local().Format(time.DateTime), first(x.Pseudonym, names.actor(x.Actor))
-		return []string{itoa(x.Number), when, names.of(x.Org), who, x.Action, names.of(x.Target), x.Address}
+		when := x.Time.Local().Format(time.DateTime)
+		if ids {
+			return []string{itoa(x.Number), when, x.Org, x.Actor, x.Action, x.Target, x.Address}
+		}
+		who := x.Actor
+		if x.ActorName != "" {
+			kind, _, _ := strings.Cut(x.Actor, ":")
+			who = first(x.Pseudonym, x.ActorName+" ("+kind+")") // the kind keeps an API key from posing as a person
+		}
+		return []string{itoa(x.Number), when, first(x.OrgName, x.Org), who, x.Action, first(x.TargetName, x.Target), x.Address}
 	})
 }
 
@@ -249,10 +254,10 @@ type auditFilter struct {
 }
 
 func (f *auditFilter) flags(c *cobra.Command) {
-	c.Flags().StringVar(&f.Actor, "actor", "", "only this actor, as KIND:ORG:ID")
+	c.Flags().StringVar(&f.Actor, "actor", "", "only this actor: a name, an e-mail address or an id")
 	c.Flags().StringVar(&f.Action, "action", "", "only this action, or a prefix that ends with a dot: device.")
-	c.Flags().StringVar(&f.Target, "target", "", "only this target")
-	c.Flags().StringVar(&f.Address, "address", "", "only requests from this address")
+	c.Flags().StringVar(&f.Target, "target", "", "only this target: a name, an e-mail address or an id")
+	c.Flags().StringVar(&f.Address, "address", "", "only requests from this IP address")
 	c.Flags().StringVar(&f.Request, "request", "", "only this request id")
 	c.Flags().StringVar(&f.since, "since", "", "not earlier: a time, a date, or how long ago such as 36h or 7d")
 	c.Flags().StringVar(&f.until, "until", "", "earlier than: a time, a date, or how long ago")
@@ -291,19 +296,14 @@ func parseTime(s string, now time.Time) (time.Time, error) {
 	return time.Time{}, fmt.Errorf("%q is neither a time such as 2026-01-31T12:00:00Z, nor a date, nor how long ago such as 36h or 7d", s)
 }
 
-// auditNames maps the ids of people, API keys and organisations to their current names.
+// auditNames maps the ids of people and API keys to their current names.
 type auditNames map[string]string
 
-// auditNames looks up the names in the audit log of org, or of the server if org is
-// empty. Whatever is deleted, or hidden from the caller, keeps its id.
+// auditNames looks up the names of the accounts of org. Whatever is deleted, or hidden from the caller, keeps its id.
 func (r *remote) auditNames(ctx context.Context, org string) auditNames {
 	names := auditNames{}
 	if me, err := r.api().GetMe(ctx); err == nil {
 		names[me.ID], org = me.Name, first(org, me.Org)
-	}
-	orgs, _ := r.api().ListOrgs(ctx, client.ListOrgsQuery{Limit: 1000})
-	for _, o := range orgs.Items {
-		names[o.ID] = o.Name
 	}
 	if org == "" {
 		return names
@@ -345,9 +345,6 @@ func (n auditNames) owner(account string) string {
 	}
 	return n[id] + " (" + kind + ")"
 }
-
-// of returns the name of id, or id itself.
-func (n auditNames) of(id string) string { return first(n[id], id) }
 
 func auditVerify(e *env) *cobra.Command {
 	var key string

@@ -28,7 +28,7 @@ func TestAuditPrintsText(t *testing.T) {
 		var out, errw bytes.Buffer
 		e := newEnv(nil, &out, &errw)
 		e.json = asJSON
-		if err := e.showAudit(list[json.RawMessage]{Items: []json.RawMessage{raw}, Next: hostile}, nil); err != nil {
+		if err := e.showAudit(list[json.RawMessage]{Items: []json.RawMessage{raw}, Next: hostile}, false); err != nil {
 			t.Fatal(err)
 		}
 		text := out.String() + errw.String()

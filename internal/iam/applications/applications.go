@@ -328,6 +328,7 @@ func (r *Service) DeleteApplication(ctx context.Context, a iam.Actor, org auth.O
 			if err := r.access.WarnOfDependents(ctx, tx, a, removal); err != nil {
 				return err
 			}
+			e.AddDetail("name", p.Name) // by which the audit log goes on calling it
 			_, err := tx.ExecContext(ctx, `DELETE FROM application WHERE org = $1 AND key = $2`, org, key)
 			return errs.While("delete application", err)
 		})

@@ -182,22 +182,21 @@ func (r *Service) delegate(ctx context.Context, by iam.Actor, d delegated, addre
 		if err := people.NoteDevice(ctx, r.people, tx, p, a, agent); err != nil {
 			return iam.Effect{}, err
 		}
-		id, err := people.InsertSession(ctx, r.people, tx, p.ID, d.purpose, d.token, address, agent)
+		holder := iam.Actor{Principal: a.Principal, Address: address, Verified: old.Verified, Provider: old.Provider, Within: old.Within}
+		if d.purpose == people.ForApp {
+			holder.Within = d.app.Org
+		}
+		n := people.NewSession{Purpose: d.purpose, Token: d.token, UserAgent: agent, By: "approval in the console", RecordedIn: d.app.Org}
+		id, err := people.InsertSession(ctx, r.people, tx, holder, n)
 		if err != nil {
 			return iam.Effect{}, err
 		}
-		within := old.Within
 		if d.purpose == people.ForApp {
-			within = d.app.Org
 			// Its token is for nothing but to get others.
 			const q = `UPDATE person_session SET token_hash = $2, turn = $3, app = $4, scope = $5 WHERE id = $1`
 			if _, err := tx.ExecContext(ctx, q, id, tokens.FindHash(r.core.Ring, "refresh", d.token), tokens.FindHash(r.core.Ring, "turn", d.turn), d.app.ID, d.scope.String()); err != nil {
 				return iam.Effect{}, fmt.Errorf("note application: %w", err)
 			}
-		}
-		const q = `UPDATE person_session SET verified = $2, provider = $3, within = $4 WHERE id = $1`
-		if _, err := tx.ExecContext(ctx, q, id, old.Verified, old.Provider, within); err != nil {
-			return iam.Effect{}, fmt.Errorf("note where it came from: %w", err)
 		}
 		e := iam.Effect{Org: d.app.Org, Action: "signin", Target: p.ID, Detail: map[string]any{"purpose": d.purpose, "session": id, "approved_in": old.ID}}
 		if d.purpose == people.ForApp {

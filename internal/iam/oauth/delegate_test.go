@@ -35,7 +35,9 @@ func signedIn(t *testing.T, w *iamtest.World, a iam.Actor) iam.Actor {
 	t.Helper()
 	token := tokens.NewToken()
 	iamtest.Check(t, w.DB.Update(store.ForAll(t.Context()), func(tx *store.Tx) error {
-		_, err := people.InsertSession(t.Context(), w.People, tx, a.Principal.ID, people.ForConsole, token, "192.0.2.9", "browser")
+		person := iam.Actor{Principal: a.Principal, Address: "192.0.2.9"}
+		n := people.NewSession{Purpose: people.ForConsole, Token: token, UserAgent: "browser", By: "password"}
+		_, err := people.InsertSession(t.Context(), w.People, tx, person, n)
 		return err
 	}))
 	a, err := w.People.Session(t.Context(), token, "192.0.2.9")

@@ -104,13 +104,10 @@ func (r *Service) SignInExternal(ctx context.Context, through SignInProvider, x 
 			e.Action, e.Detail["refused"] = "signin.refused", errs.Message(refused)
 			return e, nil // what the membership was brought in line with is kept
 		}
-		if a.Session, err = InsertSession(ctx, r, tx, person.ID, ForConsole, token, address, userAgent); err != nil {
-			return e, err
-		}
+		n := NewSession{Purpose: ForConsole, Token: token, UserAgent: userAgent, By: "provider " + p.Name, RecordedIn: p.Org}
+		a.Session, err = InsertSession(ctx, r, tx, a, n)
 		e.Detail["session"], e.Detail["second_factor"] = a.Session, a.Verified
-		const q = `UPDATE person_session SET verified = $2, provider = $3, within = $4 WHERE id = $1`
-		_, err = tx.ExecContext(ctx, q, a.Session, a.Verified, p.uid, p.Org)
-		return e, errs.While("note provider", err)
+		return e, err
 	})
 	if err == nil {
 		err = refused

@@ -389,7 +389,7 @@ func (r *Service) Enter(ctx context.Context, code secret.String, name, purpose, 
 		if err := NoteDevice(ctx, r, tx, records.Person{ID: id}, a, userAgent); err != nil {
 			return e, err
 		}
-		a.Session, err = InsertSession(ctx, r, tx, id, purpose, token, address, userAgent)
+		a.Session, err = InsertSession(ctx, r, tx, a, NewSession{Purpose: purpose, Token: token, UserAgent: userAgent, By: "invitation"})
 		return e, err
 	})
 	if err != nil {

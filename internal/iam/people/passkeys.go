@@ -158,12 +158,9 @@ func (r *Service) SignInPasskey(ctx context.Context, k Passkey, record string, c
 		if err = NoteDevice(ctx, r, tx, person, a, userAgent); err != nil {
 			return e, err
 		}
-		if a.Session, err = InsertSession(ctx, r, tx, k.Person, ForConsole, token, address, userAgent); err != nil {
-			return e, err
-		}
+		a.Session, err = InsertSession(ctx, r, tx, a, NewSession{Purpose: ForConsole, Token: token, UserAgent: userAgent, By: FactorPasskey})
 		e.Detail["session"] = a.Session
-		_, err = tx.ExecContext(ctx, `UPDATE person_session SET verified = TRUE WHERE id = $1`, a.Session)
-		return e, errs.While("note second factor", err)
+		return e, err
 	})
 	if err == nil && cloned {
 		err = errs.E(errs.Denied, "this passkey may have been cloned and is not accepted; sign in another way, and remove it")

@@ -279,12 +279,9 @@ func (r *Service) openSession(ctx context.Context, k knownLogin, l Login, fresh,
 		if err = NoteDevice(ctx, r, tx, k.person, a, userAgent); err != nil {
 			return e, err
 		}
-		if a.Session, err = InsertSession(ctx, r, tx, k.person.ID, l.Purpose, token, address, userAgent); err != nil {
-			return e, err
-		}
+		a.Session, err = InsertSession(ctx, r, tx, a, NewSession{Purpose: l.Purpose, Token: token, UserAgent: userAgent, By: "password"})
 		e.Detail["session"] = a.Session
-		_, err = tx.ExecContext(ctx, `UPDATE person_session SET verified = $2 WHERE id = $1`, a.Session, a.Verified)
-		return e, errs.While("note second factor", err)
+		return e, err
 	})
 	if err == nil {
 		err = refused

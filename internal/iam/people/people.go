@@ -122,7 +122,8 @@ func (r *Service) SignIn(ctx context.Context, code secret.String, address, userA
 		if err = NoteDevice(ctx, r, tx, person, a, userAgent); err != nil {
 			return iam.Effect{}, err
 		}
-		if a.Session, err = InsertSession(ctx, r, tx, person.ID, purpose, token, address, userAgent); err != nil {
+		a.Session, err = InsertSession(ctx, r, tx, a, NewSession{Purpose: purpose, Token: token, UserAgent: userAgent, By: "code"})
+		if err != nil {
 			return iam.Effect{}, err
 		}
 		const q = `UPDATE installation SET first_sign_in_at = $1 WHERE first_sign_in_at IS NULL`

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
@@ -54,27 +55,64 @@ func (s *Session) ScanRow(row store.Scanner) error {
 	return err
 }
 
-// InsertSession makes a session and returns its id. Sessions that ran out go at
-// the same time.
-func InsertSession(ctx context.Context, r *Service, tx *store.Tx, person, purpose string, token secret.String,
-	address, userAgent string) (string, error) {
+// A NewSession describes the session that a sign-in opens.
+type NewSession struct {
+	Purpose   string // ForConsole, ForCLI or ForApp
+	Token     secret.String
+	UserAgent string
+	By        string // the way of signing in, such as "password"
+	// RecordedIn is the organisation, if any, in whose audit log the caller records the sign-in with details of its own.
+	RecordedIn auth.OrgID
+}
+
+// InsertSession signs in the person a, whose fields say where the session comes from and what it has proved. It returns the
+// session's id. Every way of signing in ends here. Sessions that ran out go at the same time. tx must be store.ForAll.
+func InsertSession(ctx context.Context, r *Service, tx *store.Tx, a iam.Actor, n NewSession) (string, error) {
 	now := r.core.Now()
 	if _, err := tx.ExecContext(ctx, `DELETE FROM person_session WHERE expires_at < $1`, now.UnixMicro()); err != nil {
 		return "", fmt.Errorf("delete old sessions: %w", err)
 	}
-	id := tokens.NewUID()
 	life := ConsoleLife
-	if purpose != ForConsole {
+	if n.Purpose != ForConsole {
 		life = AccessLife
 	}
-	if err := r.tellSignedIn(ctx, tx, Session{ID: id, Person: person, Purpose: purpose, Created: now, Expires: now.Add(life), Address: iam.Clip(address), UserAgent: iam.Clip(userAgent)}); err != nil {
+	s := Session{ID: tokens.NewUID(), Person: a.Principal.ID, Purpose: n.Purpose, Created: now, Expires: now.Add(life),
+		Address: iam.Clip(a.Address), UserAgent: iam.Clip(n.UserAgent)}
+	if err := r.tellSignedIn(ctx, tx, s); err != nil {
 		return "", err
 	}
-	const q = `INSERT INTO person_session (id, person, purpose, token_hash, created_at, expires_at, address, user_agent)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`
-	_, err := tx.ExecContext(ctx, q, id, person, purpose, tokens.FindHash(r.core.Ring, "session", token),
-		now.UnixMicro(), now.Add(life).UnixMicro(), iam.Clip(address), iam.Clip(userAgent))
-	return id, errs.While("insert session", err)
+	const q = `INSERT INTO person_session (id, person, purpose, token_hash, created_at, expires_at, address, user_agent, verified, provider, within)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`
+	err := store.Exec(ctx, tx, q, s.ID, s.Person, s.Purpose, tokens.FindHash(r.core.Ring, "session", n.Token),
+		s.Created.UnixMicro(), s.Expires.UnixMicro(), s.Address, s.UserAgent, a.Verified, a.Provider, a.Within)
+	if err != nil {
+		return "", fmt.Errorf("insert session: %w", err)
+	}
+	return s.ID, r.recordSignIn(ctx, tx, a, s.ID, n)
+}
+
+// recordSignIn adds a sign-in to the audit log of each organisation that its session opens, as a member or with support access.
+// That includes one which still asks for a second factor, because the session can prove that without another sign-in.
+func (r *Service) recordSignIn(ctx context.Context, tx *store.Tx, a iam.Actor, session string, n NewSession) error {
+	const q = `SELECT org FROM member WHERE person = $1 UNION SELECT org FROM support_access WHERE person = $1 ORDER BY org`
+	orgs, err := store.Column[auth.OrgID](ctx, tx, q, a.Principal.ID)
+	if err != nil {
+		return fmt.Errorf("list organisations: %w", err)
+	}
+	detail := map[string]any{"purpose": n.Purpose, "by": n.By, "session": session, "second_factor": a.Verified}
+	for _, org := range orgs {
+		m, err := r.access.Membership(ctx, tx, org, a.Principal.ID)
+		if err != nil {
+			return err
+		}
+		if org == n.RecordedIn || !access.ComesFrom(a, org, m).Holds {
+			continue
+		}
+		if err := a.Record(ctx, tx, org, "signin", a.Principal.ID, detail); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // tellSignedIn has it told, once tx is committed, that s began.

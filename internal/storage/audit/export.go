@@ -119,7 +119,7 @@ func (l *Log) Export(ctx context.Context, w io.Writer, e Export) error {
 	if err != nil {
 		return fmt.Errorf("export audit record: %w", err)
 	}
-	if e.Filter != (Filter{}) || e.Scope.Operation && !e.Scope.All {
+	if !e.Filter.IsZero() || e.Scope.Operation && !e.Scope.All {
 		s.head.Part = &e.Filter
 	}
 	if err := s.findRedactions(ctx); err != nil {

@@ -1,9 +1,11 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -50,6 +52,35 @@ type Filter struct {
 	RequestID string    `json:"request,omitempty"`
 	From      time.Time `json:"from,omitzero"`  // not earlier
 	Until     time.Time `json:"until,omitzero"` // earlier
+
+	// OtherActors and OtherTargets count as Actor and Target, if those are set. They are the ids that a name stands for.
+	OtherActors  []string `json:"other_actors,omitempty"`
+	OtherTargets []string `json:"other_targets,omitempty"`
+}
+
+// IsZero reports whether f chooses all records.
+func (f Filter) IsZero() bool {
+	return f.Actor+f.Action+f.Target+f.Address+f.RequestID == "" && f.From.IsZero() && f.Until.IsZero()
+}
+
+// split returns filters that together choose what f does, and of which each is one range of an index.
+func (f Filter) split() []Filter {
+	var all []Filter
+	switch {
+	case f.Target != "":
+		for _, target := range slices.Concat([]string{f.Target}, f.OtherTargets) {
+			f.Target, f.OtherTargets = target, nil
+			all = append(all, f)
+		}
+	case f.Actor != "":
+		for _, actor := range slices.Concat([]string{f.Actor}, f.OtherActors) {
+			f.Actor, f.OtherActors = actor, nil
+			all = append(all, f)
+		}
+	default:
+		all = append(all, f)
+	}
+	return all
 }
 
 // filterLimit is how long what is looked for may be, in bytes. Nothing that is
@@ -97,8 +128,11 @@ func (f Filter) match(r Record) bool {
 	if n, ok := f.kind(); ok && noun(r.Action) != n || !ok && f.Action != "" && r.Action != f.Action {
 		return false
 	}
-	is := func(want, got string) bool { return want == "" || want == got }
-	return is(f.Actor, r.Actor) && is(f.Target, r.Target) && is(f.Address, r.Address) && is(f.RequestID, r.RequestID) &&
+	is := func(want, got string, others ...string) bool {
+		return want == "" || want == got || slices.Contains(others, got)
+	}
+	return is(f.Actor, r.Actor, f.OtherActors...) && is(f.Target, r.Target, f.OtherTargets...) &&
+		is(f.Address, r.Address) && is(f.RequestID, r.RequestID) &&
 		(f.From.IsZero() || !r.Time.Before(f.From)) && (f.Until.IsZero() || r.Time.Before(f.Until))
 }
 
@@ -128,7 +162,11 @@ func (f Filter) by(s Scope) (condition, value string) {
 // one time by their number in the whole record.
 type place struct{ at, seq int64 }
 
-func (p place) before(q place) bool { return p.at < q.at || p.at == q.at && p.seq < q.seq }
+func (p place) compare(q place) int {
+	return cmp.Or(cmp.Compare(p.at, q.at), cmp.Compare(p.seq, q.seq))
+}
+
+func (p place) before(q place) bool { return p.compare(q) < 0 }
 
 func (p place) String() string { return fmt.Sprintf("%d.%d", p.at, p.seq) }
 
@@ -220,15 +258,43 @@ func (l *Log) Search(ctx context.Context, s Scope, f Filter, p Page) (records []
 	return records, next, nil
 }
 
-// search finds up to limit records.
-func search(ctx context.Context, tx *store.Tx, s Scope, f Filter, after place, limit int) (found []int64, next string, err error) {
+// search finds up to limit records. It merges the ranges of f, down to the latest place at which one of them has stopped early.
+func search(ctx context.Context, tx *store.Tx, s Scope, f Filter, after place, limit int) (seqs []int64, next string, err error) {
+	var found []place
+	var end *place
+	for _, part := range f.split() {
+		some, stop, err := searchRange(ctx, tx, s, part, after, limit)
+		if err != nil {
+			return nil, "", err
+		}
+		found = append(found, some...)
+		if stop != nil && (end == nil || end.before(*stop)) {
+			end = stop
+		}
+	}
+	slices.SortFunc(found, func(p, q place) int { return q.compare(p) })
+	found = slices.DeleteFunc(slices.Compact(found), func(p place) bool { return end != nil && p.before(*end) })
+	if len(found) > limit {
+		found, end = found[:limit], &found[limit-1]
+	}
+	for _, p := range found {
+		seqs = append(seqs, p.seq)
+	}
+	if end == nil {
+		return seqs, "", nil
+	}
+	return seqs, end.String(), nil
+}
+
+// searchRange finds up to limit records for a result of Filter.split. stop is the last place that it has dealt with, or nil if none is left.
+func searchRange(ctx context.Context, tx *store.Tx, s Scope, f Filter, after place, limit int) (found []place, stop *place, err error) {
 	target := f.Target
 	f.Target = targetTerm(tx, target)
 	q, args := f.query(s, after, searchLimit)
 	if f.Target != target {
 		upgraded, err := sealed.Upgraded(ctx, tx)
 		if err != nil {
-			return nil, "", err
+			return nil, nil, err
 		}
 		if !upgraded { // the index may still hold the target itself, so the search cannot go by its hash
 			wide := f
@@ -238,36 +304,35 @@ func search(ctx context.Context, tx *store.Tx, s Scope, f Filter, after place, l
 	}
 	rows, err := tx.QueryContext(ctx, q, args...)
 	if err != nil {
-		return nil, "", err
+		return nil, nil, err
 	}
 	defer rows.Close()
-	looked := 0
-	for last := after; rows.Next(); looked++ {
+	looked, last := 0, after
+	for ; rows.Next(); looked++ {
 		var r Record
 		var p place
 		if err := rows.Scan(&p.seq, &p.at, &r.Actor, &r.Action, &r.Target, &r.Address, &r.RequestID); err != nil {
-			return nil, "", err
+			return nil, nil, err
 		}
 		r.Time = time.UnixMicro(p.at)
 		if r.Target == target {
 			r.Target = f.Target
 		}
 		if r.Time.Before(f.From) {
-			return found, "", nil
+			return found, nil, nil
 		}
 		if f.match(r) {
 			if len(found) == limit { // there is one more
-				return found, last.String(), nil
+				return found, &last, nil
 			}
-			found = append(found, p.seq)
+			found = append(found, p)
 		}
 		last = p
-		next = p.String()
 	}
 	if looked < searchLimit {
-		next = ""
+		return found, nil, rows.Err()
 	}
-	return found, next, rows.Err()
+	return found, &last, rows.Err()
 }
 
 func readRecords(ctx context.Context, tx *store.Tx, seqs []int64) ([]Record, error) {

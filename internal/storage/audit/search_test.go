@@ -82,7 +82,8 @@ func everyFilter() (all []Filter) {
 				for _, address := range []string{"", "192.0.2.1"} {
 					for _, request := range []string{"", "r3", "r4"} {
 						for _, span := range [][2]time.Time{{}, {start.Add(20 * time.Second)}, {{}, start.Add(90 * time.Second)}, {start.Add(20 * time.Second), start.Add(90 * time.Second)}} {
-							all = append(all, Filter{actor, action, target, address, request, span[0], span[1]})
+							all = append(all, Filter{Actor: actor, Action: action, Target: target, Address: address, RequestID: request,
+								From: span[0], Until: span[1]})
 						}
 					}
 				}
@@ -183,7 +184,7 @@ func TestSearchesUseAnIndex(t *testing.T) {
 		{org, Filter{Target: "t"}, "by_target", "org=? AND target=?"},
 		{org, Filter{Address: "::1"}, "by_address", "org=? AND address=?"},
 		{org, Filter{RequestID: "r"}, "by_request", "org=? AND request=?"},
-		{org, Filter{"a", "device.", "t", "::1", "r", time.Time{}, time.Time{}}, "by_request", "org=? AND request=?"},
+		{org, Filter{Actor: "a", Action: "device.", Target: "t", Address: "::1", RequestID: "r"}, "by_request", "org=? AND request=?"},
 		{org, Filter{Actor: "a", Action: "device.create", Target: "t"}, "by_target", "org=? AND target=?"},
 		{Scope{All: true}, Filter{}, "all", ""},
 		{Scope{All: true}, Filter{Actor: "a"}, "all", ""},
@@ -352,5 +353,37 @@ func BenchmarkSearch(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+func TestSearchAndExportOfSeveralActorsAndTargets(t *testing.T) {
+	l, s := newLog(t, 0), Scope{Org: "abc123"}
+	addVaried(t, l, 120)
+	all, _, err := l.Search(t.Context(), s, Filter{}, Page{Limit: 1000})
+	if err != nil {
+		t.Fatal(err)
+	}
+	actors, targets := []string{"application:abc123:key0", "application:abc123:key2"}, []string{"t1", "t3", "t4"}
+	for _, f := range []Filter{
+		{Actor: "a name", OtherActors: actors},
+		{Target: "t1", OtherTargets: targets},
+		{Actor: "a name", OtherActors: actors, Target: "a name", OtherTargets: targets},
+	} {
+		var want []int64
+		for _, r := range all {
+			if (f.Actor == "" || slices.Contains(actors, r.Actor)) && (f.Target == "" || slices.Contains(targets, r.Target)) {
+				want = append(want, r.Seq)
+			}
+		}
+		for _, limit := range []int{1, 7, 1000} {
+			if got := searchAll(t, l, s, f, limit); len(got) == 0 || !slices.Equal(got, want) {
+				t.Errorf("%+v by %d: %v, want %v", f, limit, got, want)
+			}
+		}
+		text := exported(t, l, Export{Scope: s, Filter: f, Kind: JSONLines})
+		v, err := VerifyExport(strings.NewReader(text), l.VerifierKey())
+		if err != nil || v.Records != int64(len(want)) {
+			t.Errorf("%+v: the export has %d records, want %d: %v", f, v.Records, len(want), err)
+		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/orgs"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 )
@@ -35,53 +36,65 @@ type AuditEvent struct {
 	Address string         `json:"address,omitempty" doc:"Where the request came from."`
 	Request string         `json:"request,omitempty" doc:"The X-Request-Id of the request."`
 
+	OrgName    string `json:"org_name,omitempty" doc:"The present name of the organisation."`
+	ActorName  string `json:"actor_name,omitempty" doc:"The name of the actor, if that is a person or an API key, also after they have left."`
+	TargetName string `json:"target_name,omitempty" doc:"The name of the target, if that is a person, an API key or the organisation."`
+
 	Pseudonym string `json:"pseudonym,omitempty" doc:"What stands for the actor, if that is a person who was deleted."`
 	Redacted  bool   `json:"redacted,omitempty" doc:"A deleted person's data was removed from it."`
 }
 
-func auditEvent(r audit.Record) AuditEvent {
-	return AuditEvent{Number: r.Seq, Time: r.Time.UTC(), Org: string(r.Org), Actor: r.Actor, Action: r.Action,
-		Target: r.Target, Detail: r.Detail, Address: r.Address, Request: r.RequestID, Redacted: r.Original != nil}
+func auditEvent(r orgs.NamedRecord) AuditEvent {
+	e := AuditEvent{Number: r.Seq, Time: r.Time.UTC(), Org: string(r.Org), Actor: r.Actor, Action: r.Action,
+		Target: r.Target, Detail: r.Detail, Address: r.Address, Request: r.RequestID, Redacted: r.Original != nil,
+		OrgName: r.OrgName, ActorName: r.ActorName, TargetName: r.TargetName}
+	if r.ActorErased {
+		e.Pseudonym = r.ActorName
+	}
+	return e
 }
 
 // InAudit is what audit events are chosen by.
 type InAudit struct {
 	Org     string    `query:"org" pattern:"^[a-z0-9]{6}$" patternDescription:"an organisation id" doc:"Only this organisation. Without it, an administrator gets the installation's entries. For an organisation they do not belong to, they get what administrators did to it."`
-	Actor   string    `query:"actor" maxLength:"512" doc:"Who did it, as kind:org:id."`
+	Actor   string    `query:"actor" maxLength:"512" doc:"Who did it: kind:org:id, or only an id, a name or a person's e-mail address."`
 	Action  string    `query:"action" maxLength:"512" doc:"An action such as device.create, or a prefix that ends with a dot: device."`
-	Target  string    `query:"target" maxLength:"512" doc:"What it was done to."`
+	Target  string    `query:"target" maxLength:"512" doc:"What it was done to: an id, a name or a person's e-mail address. A device's id needs no type."`
 	Address string    `query:"address" maxLength:"512" doc:"Where the request came from."`
 	Request string    `query:"request" maxLength:"512" doc:"The X-Request-Id of the request."`
 	From    time.Time `query:"from" doc:"Not earlier than this."`
 	Until   time.Time `query:"until" doc:"Earlier than this."`
 }
 
-func (in InAudit) filter() audit.Filter {
-	return audit.Filter{Actor: in.Actor, Action: in.Action, Target: in.Target, Address: in.Address, RequestID: in.Request,
+// chooseAudit returns the part of the log that the actor may read, and the filter that in describes.
+func (s *server) chooseAudit(ctx context.Context, actor iam.Actor, in InAudit) (audit.Scope, audit.Filter, error) {
+	scope, err := s.registry.Orgs.MayReadAudit(ctx, actor, auth.OrgID(in.Org))
+	if err != nil {
+		return audit.Scope{}, audit.Filter{}, err
+	}
+	f := audit.Filter{Actor: in.Actor, Action: in.Action, Target: in.Target, Address: in.Address, RequestID: in.Request,
 		From: in.From, Until: in.Until}
+	f, err = s.registry.Orgs.ResolveAudit(ctx, scope, f)
+	return scope, f, err
 }
 
 func (s *server) listAudit(ctx context.Context, actor iam.Actor, in *struct {
 	InPage
 	InAudit
 }) (*body[list[AuditEvent]], error) {
-	scope, err := s.registry.Orgs.MayReadAudit(ctx, actor, auth.OrgID(in.Org))
+	scope, filter, err := s.chooseAudit(ctx, actor, in.InAudit)
 	if err != nil {
 		return nil, err
 	}
-	records, next, err := s.Audit.Search(ctx, scope, in.filter(), audit.Page{Limit: in.Limit, After: in.After})
+	records, next, err := s.Audit.Search(ctx, scope, filter, audit.Page{Limit: in.Limit, After: in.After})
 	if err != nil {
 		return nil, err
 	}
-	pseudonyms := map[string]string{}
-	return newList(records, next, func(r audit.Record) AuditEvent {
-		if _, known := pseudonyms[r.Actor]; !known {
-			pseudonyms[r.Actor] = s.registry.People.Pseudonym(ctx, r.Actor)
-		}
-		e := auditEvent(r)
-		e.Pseudonym = pseudonyms[r.Actor]
-		return e
-	}), nil
+	named, err := s.registry.Orgs.NameAudit(ctx, scope, records)
+	if err != nil {
+		return nil, err
+	}
+	return newList(named, next, auditEvent), nil
 }
 
 // AuditCheckpoint is the signed state of the record.
@@ -119,11 +132,11 @@ func (s *server) exportAudit(ctx context.Context, actor iam.Actor, in *struct {
 	Format string  `query:"format" enum:"jsonl,csv" default:"jsonl" doc:"JSON Lines, or CSV that is safe to open in a spreadsheet. Both can be verified."`
 	Sizes  []int64 `query:"checkpoint_size,explode" maxItems:"20" doc:"Prove that the export extends a saved checkpoint of this size. Only an export that leaves out records needs it."`
 }) (*huma.StreamResponse, error) {
-	scope, err := s.registry.Orgs.MayReadAudit(ctx, actor, auth.OrgID(in.Org))
+	scope, filter, err := s.chooseAudit(ctx, actor, in.InAudit)
 	if err != nil {
 		return nil, err
 	}
-	what := audit.Export{Scope: scope, Filter: in.filter(), Kind: in.Format, Sizes: in.Sizes}
+	what := audit.Export{Scope: scope, Filter: filter, Kind: in.Format, Sizes: in.Sizes}
 	return s.streamed(contentTypes[in.Format], func(ctx context.Context, w io.Writer) error { return s.Audit.Export(ctx, w, what) }), nil
 }
 

@@ -29,6 +29,8 @@ type auditPage struct {
 	frame
 	Of      string // an organisation; "": the installation
 	Fields  []auditField
+	Zone    string // in which the dates of the search are
+	Mistake string // why the search was refused
 	Records []auditRow
 	Next    string // the address of the page after; "": none
 	Found   bool   // something was searched for
@@ -61,29 +63,33 @@ func (s *server) audit(w http.ResponseWriter, r *http.Request, actor iam.Actor) 
 	if err != nil {
 		return err
 	}
-	p := auditPage{Of: org, Fields: auditFields(q)}
+	p := auditPage{Of: org, Fields: auditFields(q), Zone: q.Get("zone")}
 	if p.frame, err = s.frame(r, actor); err != nil {
 		return err
 	}
 	if p.Checked = s.Audit.Checked(); p.Checked != nil {
 		p.Broken = errors.Is(p.Checked.Err, audit.ErrTampered)
 	}
-	if err := p.search(ctx, s.Audit, scope, q); err != nil {
+	err = s.searchAudit(r, scope, &p)
+	if err != nil && errs.CodeOf(err) == errs.Invalid {
+		p.Mistake = errs.Message(err)
+		return s.render(w, r, http.StatusBadRequest, "audit.html", p)
+	}
+	if err != nil {
 		return err
 	}
-	s.nameRecords(ctx, actor, p.frame, p.Records)
 	return s.render(w, r, http.StatusOK, "audit.html", p)
 }
 
 func auditFields(q url.Values) []auditField {
 	fields := []auditField{
-		{Name: "actor", Label: "Who", Hint: "kind:org:id"},
+		{Name: "actor", Label: "Who", Hint: "Name, e-mail or id"},
 		{Name: "action", Label: "What", Hint: "device.create or device."},
-		{Name: "target", Label: "Target"},
-		{Name: "address", Label: "Address"},
+		{Name: "target", Label: "Target", Hint: "Name, e-mail or id"},
+		{Name: "address", Label: "IP address"},
 		{Name: "request", Label: "Request"},
-		{Name: "from", Label: "Not before", Hint: "2026-01-31"},
-		{Name: "until", Label: "Before", Hint: "2026-01-31"},
+		{Name: "from", Label: "Since", Hint: "2026-01-31"},
+		{Name: "until", Label: "Until", Hint: "2026-01-31"},
 	}
 	for i, f := range fields {
 		fields[i].Value = q.Get(f.Name)
@@ -91,24 +97,29 @@ func auditFields(q url.Values) []auditField {
 	return fields
 }
 
-func (p *auditPage) search(ctx context.Context, record *audit.Log, scope audit.Scope, q url.Values) error {
-	f := audit.Filter{Actor: q.Get("actor"), Action: q.Get("action"), Target: q.Get("target"), Address: q.Get("address"), RequestID: q.Get("request")}
-	for name, t := range map[string]*time.Time{"from": &f.From, "until": &f.Until} {
-		if err := readTime(q.Get(name), t); err != nil {
-			return errs.E(errs.Invalid, "%s must be a day such as 2026-01-31 or a time such as 2026-01-31T12:00:00Z", name)
-		}
-	}
-	p.Found = f != audit.Filter{}
-	records, next, err := record.Search(ctx, scope, f, audit.Page{Limit: maxRecords, After: q.Get("after")})
+// searchAudit fills p with the records that the query of r asks for.
+func (s *server) searchAudit(r *http.Request, scope audit.Scope, p *auditPage) error {
+	ctx, q := r.Context(), r.URL.Query()
+	f, err := auditFilter(r)
 	if err != nil {
 		return err
 	}
-	for _, r := range records {
-		p.Records = append(p.Records, newAuditRow(r))
+	f, err = s.registry.Orgs.ResolveAudit(ctx, scope, f)
+	if err != nil {
+		return err
+	}
+	p.Found = !f.IsZero()
+	records, next, err := s.Audit.Search(ctx, scope, f, audit.Page{Limit: maxRecords, After: q.Get("after")})
+	if err != nil {
+		return err
+	}
+	p.Records, err = s.auditRows(ctx, scope, records)
+	if err != nil {
+		return err
 	}
 	if next != "" {
 		on := url.Values{"after": {next}}
-		for _, name := range []string{"org", "actor", "action", "target", "address", "request", "from", "until"} {
+		for _, name := range []string{"org", "actor", "action", "target", "address", "request", "from", "until", "zone"} {
 			if v := q.Get(name); v != "" {
 				on.Set(name, v)
 			}
@@ -118,19 +129,49 @@ func (p *auditPage) search(ctx context.Context, record *audit.Log, scope audit.S
 	return nil
 }
 
-func readTime(s string, t *time.Time) (err error) {
-	if s == "" {
-		return nil
+// auditFilter reads the fields of the search. Its dates are in the zone of the browser, like the times in the table.
+func auditFilter(r *http.Request) (audit.Filter, error) {
+	q := r.URL.Query()
+	f := audit.Filter{Actor: q.Get("actor"), Action: q.Get("action"), Target: q.Get("target"), Address: q.Get("address"), RequestID: q.Get("request")}
+	zone, err := formZone(r)
+	if err != nil { // a browser may know a zone that is newer than this server
+		zone = time.UTC
 	}
-	if *t, err = time.Parse(time.DateOnly, s); err != nil {
-		*t, err = time.Parse(time.RFC3339, s)
-	}
-	return err
+	var bad iam.Mistakes
+	f.From, err = auditTime("from", q.Get("from"), zone)
+	bad.Add(err)
+	f.Until, err = auditTime("until", q.Get("until"), zone)
+	bad.Add(err)
+	return f, bad.Err()
 }
 
-func newAuditRow(r audit.Record) auditRow {
-	return auditRow{Number: r.Seq, Time: r.Time.UTC(), Org: visible(string(r.Org)), Actor: visible(r.Actor), Action: visible(r.Action),
-		Target: visible(r.Target), Details: auditDetails("", r.Detail), From: visible(r.Address), Request: visible(r.RequestID)}
+func auditTime(field, text string, zone *time.Location) (time.Time, error) {
+	text = strings.TrimSpace(text)
+	if text == "" {
+		return time.Time{}, nil
+	}
+	for _, layout := range []string{time.DateOnly, "2006-01-02 15:04", time.DateTime, time.RFC3339} {
+		if t, err := time.ParseInLocation(layout, text, zone); err == nil {
+			return t, nil
+		}
+	}
+	return time.Time{}, errs.E(errs.Invalid, "%s must be a day such as 2026-01-31 or a time such as 2026-01-31 12:00", field)
+}
+
+// auditRows returns records of a scope as a table shows them.
+func (s *server) auditRows(ctx context.Context, scope audit.Scope, records []audit.Record) ([]auditRow, error) {
+	named, err := s.registry.Orgs.NameAudit(ctx, scope, records)
+	if err != nil {
+		return nil, err
+	}
+	var rows []auditRow
+	for _, r := range named {
+		actor := namer(func(id string) string { return cmp.Or(r.ActorName, id) }).principal(r.Actor)
+		rows = append(rows, auditRow{Number: r.Seq, Time: r.Time.UTC(), Org: visible(string(r.Org)), Action: visible(r.Action),
+			Actor: visible(r.Actor), ActorName: visible(actor), Target: visible(r.Target), TargetName: visible(cmp.Or(r.TargetName, r.Target)),
+			Details: auditDetails("", r.Detail), From: visible(r.Address), Request: visible(r.RequestID)})
+	}
+	return rows, nil
 }
 
 // visible replaces what would hide or turn around the text beside it. That
@@ -155,14 +196,6 @@ func (s *server) exportAudit(w http.ResponseWriter, r *http.Request, actor iam.A
 	}
 	file := &download{w: w, name: "audit.jsonl", contentType: "application/jsonl"}
 	return s.endDownload(r, file, s.Audit.Export(r.Context(), file, audit.Export{Scope: scope, Kind: audit.JSONLines}))
-}
-
-// nameRecords adds the current names of people, API keys and organisations.
-func (s *server) nameRecords(ctx context.Context, actor iam.Actor, f frame, rows []auditRow) {
-	name := s.namer(ctx, actor, f)
-	for i, r := range rows {
-		rows[i].ActorName, rows[i].TargetName = name.principal(r.Actor), name(r.Target)
-	}
 }
 
 // A namer returns the name of a person, an API key or an organisation. Whatever is deleted, or

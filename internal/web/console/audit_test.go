@@ -6,8 +6,10 @@ import (
 	"html"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
 	"unicode"
 
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -69,9 +71,23 @@ func TestAuditPage(t *testing.T) {
 	} {
 		checkPage(t, query, f.do(t, "GET", path+query).is(t, 200).says(t, want).says(t, "What was found").body)
 	}
-	for query, want := range map[string]string{"&from=yesterday": "rom must be a day", "&action=.": "ction must be", "&after=x": "fter is not", "&from=2026-01-02&until=2026-01-01": "rom must be before until"} {
-		f.do(t, "GET", path+query).is(t, 400).says(t, want)
+	f.do(t, "GET", path+"&after=x").is(t, 400).says(t, "fter is not")
+	for _, c := range []struct{ query, field, want string }{
+		{"&from=5.1.2027&zone=Europe/Berlin", `name="from" value="5.1.2027"`, "Since must be a day"},
+		{"&until=yesterday", `name="until" value="yesterday"`, "Until must be a day"},
+		{"&action=.", `name="action" value="."`, "What must be"},
+		{"&from=2026-01-02&until=2026-01-01", `name="from" value="2026-01-02"`, "Since must be before until"},
+	} {
+		body := f.do(t, "GET", path+c.query).is(t, 400).says(t, c.want).body
+		if !regexp.MustCompile(c.field + `[^>]*aria-invalid="true"`).MatchString(body) {
+			t.Errorf("%s: the field is not marked", c.query)
+		}
 	}
+	f.do(t, "GET", path+"&action=type.create&actor="+url.QueryEscape(f.first.Administrator.Name)).is(t, 200).says(t, ">pump</td>")
+	// A time is in the browser's zone, as the table shows it.
+	soon := url.QueryEscape(time.Now().UTC().Add(time.Hour).Format(time.DateTime))
+	f.do(t, "GET", path+"&target=pump&from="+soon).is(t, 200).says(t, "Nothing.")
+	f.do(t, "GET", path+"&target=pump&zone=Asia/Tokyo&from="+soon).is(t, 200).says(t, ">pump</td>")
 	f.do(t, "GET", "/audit?org=%3Cscript%3E").is(t, 404)
 
 	for i := range 130 {

@@ -269,10 +269,10 @@ func (s *server) deviceActivity(r *http.Request, actor iam.Actor, p *devicePage)
 		return err
 	}
 	records, _, err := s.Audit.Search(ctx, scope, audit.Filter{Target: p.Device.Type + ":" + p.Device.ID}, audit.Page{Limit: maxRecords})
-	for _, x := range records {
-		p.Records = append(p.Records, newAuditRow(x))
+	if err != nil {
+		return err
 	}
-	s.nameRecords(ctx, actor, p.frame, p.Records)
+	p.Records, err = s.auditRows(ctx, scope, records)
 	return err
 }
 

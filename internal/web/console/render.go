@@ -84,8 +84,11 @@ func (s *server) render(w http.ResponseWriter, r *http.Request, status int, name
 		return nil
 	}
 	body := b.Bytes()
-	if status >= http.StatusBadRequest && len(r.PostForm) > 0 {
+	switch {
+	case status >= http.StatusBadRequest && len(r.PostForm) > 0:
 		body = pageform.Explain(body, r.URL.Path, r.PostForm, kindChecks)
+	case status == http.StatusBadRequest && r.Method == http.MethodGet:
+		body = pageform.ExplainSearch(body, r.URL.Path, r.URL.Query())
 	}
 	writePage(w, status, s.stampForms(r, body))
 	return nil

@@ -49,9 +49,18 @@ var connectionCauses = map[string]*regexp.Regexp{
 
 // Explain returns the page with the form that has posted values to path filled in, and its mistakes marked.
 func Explain(page []byte, path string, values url.Values, checks Checks) []byte {
+	return explain(page, "post", path, values, checks)
+}
+
+// ExplainSearch is Explain for a form that sends its values as the query.
+func ExplainSearch(page []byte, path string, query url.Values) []byte {
+	return explain(page, "get", path, query, nil)
+}
+
+func explain(page []byte, method, path string, values url.Values, checks Checks) []byte {
 	m := parseMarkup(page)
 	at := slices.IndexFunc(m, func(t *token) bool { return t.starts("p") && t.get("role") == "alert" })
-	form := m.sentForm(path, values)
+	form := m.sentForm(method, path, values)
 	if at < 0 || form == nil {
 		return page
 	}

@@ -154,13 +154,13 @@ func (f *formField) isSecret() bool {
 	return f.get("type") == "password" || f.get("type") == "file" || f.get("autocomplete") == "one-time-code" || f.has("data-secret")
 }
 
-// sentForm returns the form that has posted values to a path, or nil if the page no longer has it. If several
+// sentForm returns the form that has sent values to a path, or nil if the page no longer has it. If several
 // forms match, it returns the one with the most of the posted fields.
-func (m markup) sentForm(path string, values url.Values) (best *pageForm) {
+func (m markup) sentForm(method, path string, values url.Values) (best *pageForm) {
 	most := 0
 	for _, form := range m.forms() {
 		action, _, _ := strings.Cut(strings.ReplaceAll(form.get("action"), "#", "?"), "?")
-		if form.get("method") != "post" || action != "" && action != path {
+		if form.get("method") != method || action != "" && action != path {
 			continue
 		}
 		if n := form.fieldsIn(values); n > most {
