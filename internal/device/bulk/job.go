@@ -18,6 +18,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -92,7 +93,7 @@ const jobColumns = `org, id, action, filter, devices, actor, created_at, ended_a
 
 func (j *Job) scan(row store.Scanner) error {
 	var action, filter, devices, actor string
-	err := row.Scan(&j.Org, &j.ID, &action, &filter, &devices, &actor, store.UnixTime(&j.Created),
+	err := row.Scan(&j.Org, &j.ID, &action, sealed.JobFilter.Into(&filter, &j.Org, &j.ID), &devices, &actor, store.UnixTime(&j.Created),
 		store.Time(&j.Ended), &j.State, &j.Problem, &j.position, &j.Total, &j.Done, &j.Failed)
 	if err != nil {
 		return err
@@ -220,7 +221,9 @@ func (s *Service) insert(ctx context.Context, tx *store.Tx, a iam.Actor, j Job) 
 		names[i] = d.Type + ":" + d.ID
 	}
 	const q = `INSERT INTO device_job (org, id, action, filter, devices, maker, actor, created_at, state, total) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`
-	if _, err := tx.ExecContext(ctx, q, j.Org, j.ID, string(action), string(filter), strings.Join(names, "\n"), j.Maker.String(), string(actor), j.Created.UnixMicro(), j.State, j.Total); err != nil {
+	err = sealed.Exec(ctx, tx, q, j.Org, j.ID, string(action), sealed.JobFilter.Arg(string(filter), j.Org, j.ID), strings.Join(names, "\n"),
+		j.Maker.String(), string(actor), j.Created.UnixMicro(), j.State, j.Total)
+	if err != nil {
 		return fmt.Errorf("insert job: %w", err)
 	}
 	detail := map[string]any{"action": string(action), "filter": string(filter), "devices": len(j.Devices)}
@@ -247,7 +250,7 @@ func (s *Service) Jobs(ctx context.Context, a iam.Actor, org auth.OrgID, before 
 		by = a.Principal.String()
 	}
 	const q = `SELECT ` + jobColumns + ` FROM device_job WHERE org = $1 AND id < $2 AND ($3 = '' OR maker = $3) ORDER BY id DESC LIMIT $4`
-	all, err = store.List(ctx, s.DB, (*Job).scan, q, org, before, by, min(max(limit, 1), maxPage))
+	all, err = sealed.List(ctx, s.DB, (*Job).scan, q, org, before, by, min(max(limit, 1), maxPage))
 	return all, outage.Wrap(err)
 }
 
@@ -273,7 +276,7 @@ func (s *Service) Job(ctx context.Context, a iam.Actor, org auth.OrgID, id strin
 }
 
 func readJob(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (j Job, err error) {
-	err = j.scan(tx.QueryRowContext(ctx, `SELECT `+jobColumns+` FROM device_job WHERE org = $1 AND id = $2`, org, id))
+	err = j.scan(sealed.QueryRow(ctx, tx, `SELECT `+jobColumns+` FROM device_job WHERE org = $1 AND id = $2`, org, id))
 	return j, store.NoRow(err, noJob(id))
 }
 

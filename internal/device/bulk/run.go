@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -37,14 +38,14 @@ func (s *Service) Run(ctx context.Context) {
 // work does all jobs that there are, some devices of each in turn.
 func (s *Service) work(ctx context.Context) error {
 	for ctx.Err() == nil {
-		all, err := store.List(store.ForAll(ctx), s.DB, (*Job).scan,
-			`SELECT `+jobColumns+` FROM device_job WHERE state = 'running' AND org NOT IN (`+records.RestoringOrgs+`) ORDER BY id`)
+		const running = `SELECT org, id FROM device_job WHERE state = 'running' AND org NOT IN (` + records.RestoringOrgs + `) ORDER BY id`
+		all, err := store.Collect(store.ForAll(ctx), s.DB, func(j *Job) []any { return []any{&j.Org, &j.ID} }, running)
 		if err != nil || len(all) == 0 {
 			return err
 		}
 		var late error // one that cannot go on now does not hold up the others
 		for _, j := range all {
-			if err := s.some(ctx, j); err != nil {
+			if err := s.resume(ctx, j.Org, j.ID); err != nil {
 				late = errors.Join(late, fmt.Errorf("job %s: %w", j.ID, err))
 			}
 		}
@@ -53,6 +54,15 @@ func (s *Service) work(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// resume reads a job and goes on with it. Each job is read alone, so that an organisation's damaged key holds up only its own.
+func (s *Service) resume(ctx context.Context, org auth.OrgID, id string) error {
+	j, err := store.Read(store.ForOrg(ctx, string(org)), s.DB, func(tx *store.Tx) (Job, error) { return readJob(ctx, tx, org, id) })
+	if err != nil || j.State != Running {
+		return err
+	}
+	return s.some(ctx, j)
 }
 
 // some does what j asks with its next devices, and notes how far that came.

@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -85,7 +86,8 @@ func storeNewer(ctx context.Context, tx *store.Tx, j Job) error {
 	if err != nil {
 		return errs.While("encode filter", err)
 	}
-	err = store.Exec(ctx, tx, `UPDATE device_job SET filter = $3 WHERE org = $1 AND id = $2`, j.Org, j.ID, string(filter))
+	const q = `UPDATE device_job SET filter = $3 WHERE org = $1 AND id = $2`
+	err = sealed.Exec(ctx, tx, q, j.Org, j.ID, sealed.JobFilter.Arg(string(filter), j.Org, j.ID))
 	return errs.While("count newer devices", err)
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -280,7 +281,7 @@ func readSelected(ctx context.Context, tx *store.Tx, org auth.OrgID, names []rec
 	for some := range slices.Chunk(names, records.NamesAtOnce) {
 		q := iam.Statement{Args: []any{org}}
 		query := `SELECT ` + records.DeviceColumns + records.FromDevices + `AND (d.type, d.id) IN ` + records.NameList(&q, some)
-		found, err := store.List(ctx, tx, (*records.Device).ScanRow, query, q.Args...)
+		found, err := sealed.List(ctx, tx, (*records.Device).ScanRow, query, q.Args...)
 		if err != nil {
 			return nil, errs.While("read devices", err)
 		}

@@ -26,6 +26,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -150,7 +151,10 @@ func startBulk(w *world, filter bulk.Filter) job {
 			require.OK(w.t, err)
 			return status{running: j.State == bulk.Running, reason: j.Problem, count: int(j.Done)}
 		},
-		stored: func() string { return w.column(`SELECT position || filter FROM device_job`)[0] },
+		stored: func() string {
+			require.OK(w.t, sealed.Unseal(ctx, db))
+			return w.column(`SELECT position || filter FROM device_job`)[0]
+		},
 	}
 }
 

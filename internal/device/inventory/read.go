@@ -49,7 +49,7 @@ func (r reader) read(ctx context.Context, condition string, args ...any) (all []
 	err = r.db.View(ctx, func(tx *store.Tx) error {
 		all = nil
 		return store.Each(ctx, tx, func(rows *sql.Rows) error {
-			d, err := r.scan(rows)
+			d, err := r.scan(ctx, tx, rows)
 			all = append(all, d)
 			return err
 		}, selectSummaries+condition, args...)
@@ -60,13 +60,16 @@ func (r reader) read(ctx context.Context, condition string, args ...any) (all []
 	return all, nil
 }
 
-func (r reader) scan(rows *sql.Rows) (summary, error) {
+func (r reader) scan(ctx context.Context, tx *store.Tx, rows *sql.Rows) (summary, error) {
 	var name, gateway records.DeviceName
 	var disabled, connected bool
 	var stored, metadata string
 	var createdAt, leftAt, reportedAt int64
 	err := rows.Scan(&name.Type, &name.ID, &gateway.Type, &gateway.ID, &disabled, &createdAt, &stored, &metadata, &connected, &leftAt, &reportedAt)
 	if err != nil {
+		return summary{}, err
+	}
+	if err := records.OpenDetails(ctx, tx, r.org, name, &stored, &metadata); err != nil {
 		return summary{}, err
 	}
 	info := records.DeviceInfo{

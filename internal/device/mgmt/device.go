@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -44,8 +45,9 @@ func (s *Service) readManaged(ctx context.Context, tx *store.Tx, d Name) (m Mana
 	var dormant, active int64
 	const q = `SELECT supports, dormant_at, active_at, firmware, named_version, needs_id, changed, replaced_metadata FROM managed_device
 		WHERE org = $1 AND type = $2 AND device = $3 AND (dormant_at = 0 OR dormant_at > $4)`
-	err = tx.QueryRowContext(ctx, q, d.Org, d.Type, d.ID, s.Now().UnixMicro()).
-		Scan(&supports, &dormant, &active, &firmware, &m.named, &m.needsID, &m.pending.changed, &m.pending.replaced)
+	replaced := sealed.ReplacedMetadata.Into(&m.pending.replaced, d.Org, d.Type, d.ID)
+	err = sealed.QueryRow(ctx, tx, q, d.Org, d.Type, d.ID, s.Now().UnixMicro()).
+		Scan(&supports, &dormant, &active, &firmware, &m.named, &m.needsID, &m.pending.changed, replaced)
 	if err != nil {
 		return m, store.NoRow(err, notManaged(d))
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -78,17 +79,64 @@ func (e LogEntry) check() error {
 	return nil
 }
 
-const logColumns = `id, message, severity, data, logged_at, plain`
+const logColumns = `org, type, device, id, message, severity, data, sealed_data, logged_at, plain`
 
 func (e *LogEntry) scan(row store.Scanner) error {
-	return row.Scan(&e.ID, &e.Message, &e.Severity, &e.Data, store.UnixTime(&e.Logged), &e.plain)
+	var d Name
+	var data string
+	key := []any{&d.Org, &d.Type, &d.ID, &e.ID}
+	err := row.Scan(&d.Org, &d.Type, &d.ID, &e.ID, sealed.DeviceLogMessage.Into(&e.Message, key...), &e.Severity,
+		&e.Data, sealed.DeviceLogData.Into(&data, key...), store.UnixTime(&e.Logged), &e.plain)
+	if err != nil || data == "" { // it has none, or SealOldLogData has not come to it yet
+		return err
+	}
+	e.Data, err = base64.StdEncoding.DecodeString(data)
+	return err
+}
+
+// sealedData returns what to store in the column sealed_data for a log entry of d.
+func sealedData(d Name, e LogEntry) any {
+	return sealed.DeviceLogData.Arg(base64.StdEncoding.EncodeToString(e.Data), d.Org, d.Type, d.ID, e.ID)
+}
+
+// SealOldLogData moves the data of log entries from before stored format 20 into the sealed column. ctx must be store.ForAll.
+func SealOldLogData(ctx context.Context, db store.DB) error {
+	type entry struct {
+		device Name
+		LogEntry
+	}
+	fields := func(e *entry) []any { return []any{&e.device.Org, &e.device.Type, &e.device.ID, &e.ID, &e.Data} }
+	const atOnce = 100
+	const next = `SELECT org, type, device, id, data FROM device_log
+		WHERE (org, type, device, id) > ($1, $2, $3, $4) AND length(data) > 0 ORDER BY org, type, device, id LIMIT $5`
+	const update = `UPDATE device_log SET data = $5, sealed_data = $6 WHERE org = $1 AND type = $2 AND device = $3 AND id = $4`
+	var last entry
+	for {
+		some, err := store.Collect(ctx, db, fields, next, last.device.Org, last.device.Type, last.device.ID, last.ID, atOnce)
+		if err != nil || len(some) == 0 {
+			return errs.While("read log entries", err)
+		}
+		err = db.Update(ctx, func(tx *store.Tx) error {
+			for _, e := range some {
+				d := e.device
+				if err := sealed.Exec(ctx, tx, update, d.Org, d.Type, d.ID, e.ID, []byte{}, sealedData(d, e.LogEntry)); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return fmt.Errorf("seal log entries: %w", err)
+		}
+		last = some[len(some)-1]
+	}
 }
 
 // Log returns what was noted about a device in the last seven days, the latest first.
 func (s *Service) Log(ctx context.Context, a iam.Actor, d Name) (all []LogEntry, err error) {
 	err = s.viewSince(ctx, a, d, func(ctx context.Context, tx *store.Tx, since int64) (err error) {
 		const q = `SELECT ` + logColumns + ` FROM device_log WHERE org = $1 AND type = $2 AND device = $3 AND received_at > $4 ORDER BY id DESC`
-		all, err = store.List(ctx, tx, (*LogEntry).scan, q, d.Org, d.Type, d.ID, max(s.Now().Add(-KeepLog).UnixMicro(), since-1))
+		all, err = sealed.List(ctx, tx, (*LogEntry).scan, q, d.Org, d.Type, d.ID, max(s.Now().Add(-KeepLog).UnixMicro(), since-1))
 		return errs.While("list log", err)
 	})
 	return all, err
@@ -102,7 +150,7 @@ func noEntry(id string) error {
 func (s *Service) LogEntry(ctx context.Context, a iam.Actor, d Name, id string) (e LogEntry, err error) {
 	err = s.viewSince(ctx, a, d, func(ctx context.Context, tx *store.Tx, since int64) error {
 		const q = `SELECT ` + logColumns + ` FROM device_log WHERE org = $1 AND type = $2 AND device = $3 AND id = $4 AND received_at > $5`
-		err := e.scan(tx.QueryRowContext(ctx, q, d.Org, d.Type, d.ID, id, max(s.Now().Add(-KeepLog).UnixMicro(), since-1)))
+		err := e.scan(sealed.QueryRow(ctx, tx, q, d.Org, d.Type, d.ID, id, max(s.Now().Add(-KeepLog).UnixMicro(), since-1)))
 		return store.NoRow(err, noEntry(id))
 	})
 	return e, err
@@ -130,9 +178,10 @@ func (s *Service) writeLog(ctx context.Context, tx *store.Tx, d Name, e LogEntry
 	if e.Data == nil {
 		e.Data = []byte{}
 	}
-	const q = `INSERT INTO device_log (org, type, device, id, message, severity, data, size, logged_at, received_at, plain)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`
-	_, err = tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, e.ID, e.Message, e.Severity, e.Data, len(e.Message)+len(e.Data),
+	const q = `INSERT INTO device_log (org, type, device, id, message, severity, data, sealed_data, size, logged_at, received_at, plain)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`
+	message := sealed.DeviceLogMessage.Arg(e.Message, d.Org, d.Type, d.ID, e.ID)
+	err = sealed.Exec(ctx, tx, q, d.Org, d.Type, d.ID, e.ID, message, e.Severity, []byte{}, sealedData(d, e), len(e.Message)+len(e.Data),
 		e.Logged.UnixMicro(), now.UnixMicro(), e.plain)
 	if err != nil {
 		return e, fmt.Errorf("insert log entry: %w", err)

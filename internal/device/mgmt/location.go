@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -53,7 +54,7 @@ func readLocation(ctx context.Context, tx *store.Tx, d Name) (l Location, err er
 	var place string
 	var measured, updated int64
 	const q = `SELECT place, measured_at, updated_at FROM device_location WHERE org = $1 AND type = $2 AND device = $3`
-	err = tx.QueryRowContext(ctx, q, d.Org, d.Type, d.ID).Scan(&place, &measured, &updated)
+	err = sealed.QueryRow(ctx, tx, q, d.Org, d.Type, d.ID).Scan(sealed.DevicePlace.Into(&place, d.Org, d.Type, d.ID), &measured, &updated)
 	if err != nil {
 		return l, store.NoRow(err, errs.E(errs.NotFound, "device %q of type %q has no location", d.ID, d.Type))
 	}
@@ -88,6 +89,7 @@ func writeLocation(ctx context.Context, tx *store.Tx, d Name, l Location) error 
 	tx.AnnounceDevice(string(d.Org), d.Type, d.ID)
 	const q = `INSERT INTO device_location (org, type, device, place, measured_at, updated_at) VALUES ($1, $2, $3, $4, $5, $6)
 		ON CONFLICT (org, type, device) DO UPDATE SET place = excluded.place, measured_at = excluded.measured_at, updated_at = excluded.updated_at`
-	_, err = tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, string(place), l.Measured.UnixMicro(), l.Updated.UnixMicro())
+	err = sealed.Exec(ctx, tx, q, d.Org, d.Type, d.ID, sealed.DevicePlace.Arg(string(place), d.Org, d.Type, d.ID),
+		l.Measured.UnixMicro(), l.Updated.UnixMicro())
 	return errs.While("write location", err)
 }

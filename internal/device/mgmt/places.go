@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -32,7 +33,7 @@ func (s *Service) Places(ctx context.Context, a iam.Actor, org auth.OrgID, names
 			within, args := reach.Where("d", q.Args)
 			query := `SELECT l.type, l.device, l.place FROM device_location l` + records.JoinDevice("l") +
 				`WHERE l.org = $1 AND (l.type, l.device) IN (VALUES ` + strings.Join(pairs, ", ") + `) AND ` + within
-			if err := readPlaces(ctx, tx, query, args, all); err != nil {
+			if err := readPlaces(ctx, tx, org, query, args, all); err != nil {
 				return err
 			}
 		}
@@ -41,11 +42,11 @@ func (s *Service) Places(ctx context.Context, a iam.Actor, org auth.OrgID, names
 	return all, errs.While("read locations", err)
 }
 
-func readPlaces(ctx context.Context, tx *store.Tx, query string, args []any, into map[records.DeviceName]Place) error {
+func readPlaces(ctx context.Context, tx *store.Tx, org auth.OrgID, query string, args []any, into map[records.DeviceName]Place) error {
 	return store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var name records.DeviceName
 		var text string
-		if err := rows.Scan(&name.Type, &name.ID, &text); err != nil {
+		if err := sealed.Opening(ctx, tx, rows).Scan(&name.Type, &name.ID, sealed.DevicePlace.Into(&text, org, &name.Type, &name.ID)); err != nil {
 			return err
 		}
 		var place Place

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -102,7 +104,8 @@ func (s *Service) scheduleUpdate(ctx context.Context, tx *store.Tx, d Name, pend
 	const q = `UPDATE managed_device
 		SET changed = $4, replaced_metadata = $5, unsent = unsent | $6, update_at = $7, update_version = update_version + 1
 		WHERE org = $1 AND type = $2 AND device = $3`
-	err := store.Exec(ctx, tx, q, d.Org, d.Type, d.ID, int64(pending.changed), pending.replaced, int64(send), at.UnixMicro())
+	replaced := sealed.ReplacedMetadata.Arg(pending.replaced, d.Org, d.Type, d.ID) // a digest gives away what can be guessed
+	err := sealed.Exec(ctx, tx, q, d.Org, d.Type, d.ID, int64(pending.changed), replaced, int64(send), at.UnixMicro())
 	if err != nil {
 		return fmt.Errorf("schedule device update: %w", err)
 	}
@@ -156,9 +159,9 @@ func (s *Service) dueUpdates(ctx context.Context) (due []dueUpdate, wait time.Du
 				wait = min(early, sweep)
 				break
 			}
-			x.fields, err = readAttributes(ctx, tx, x.device, x.unsent)
-			if err != nil {
-				return err
+			x.fields, x.err = readAttributes(ctx, tx, x.device, x.unsent)
+			if x.err != nil && !errors.Is(x.err, sealed.ErrUnreadable) { // one organisation's damaged key must not hold up the others
+				return x.err
 			}
 			due = append(due, x)
 		}
@@ -213,7 +216,7 @@ func (s *Service) publishUpdates(ctx context.Context, all []dueUpdate) error {
 	for i, x := range all {
 		done := func(err error) { results <- result{i, err} }
 		if len(x.fields) == 0 {
-			done(nil)
+			done(x.err)
 			continue
 		}
 		if err := s.publishUpdate(ctx, x, done); err != nil {

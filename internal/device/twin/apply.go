@@ -16,6 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -215,7 +216,9 @@ func readDevice(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, org a
 	d.Type, d.ID = name[0], name[1]
 	const q = `SELECT d.created_at, d.info, d.metadata, t.metadata` + records.FromAllDevices + records.JoinType + `
 		WHERE d.org = $1 AND d.type = $2 AND d.id = $3`
-	if err := tx.QueryRowContext(ctx, q, org, d.Type, d.ID).Scan(&d.Made, &d.Info, &d.Metadata, &d.OfType); err != nil {
+	err = sealed.QueryRow(ctx, tx, q, org, d.Type, d.ID).Scan(&d.Made, sealed.DeviceInfo.Into(&d.Info, org, d.Type, d.ID),
+		sealed.DeviceMetadata.Into(&d.Metadata, org, d.Type, d.ID), sealed.TypeMetadata.Into(&d.OfType, org, d.Type))
+	if err != nil {
 		return d, store.NoRow(err, errNone)
 	}
 	d.States, err = readStates(ctx, tx, sealer, org, d.Type, d.ID)

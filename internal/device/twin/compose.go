@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/device/jsonata"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -70,7 +71,8 @@ func (f *feed) loadWholes(ctx context.Context, tx *store.Tx, sealer *keyring.Sea
 func loadThing(ctx context.Context, tx *store.Tx, org auth.OrgID, m *model, typ, id string) (*device, error) {
 	d := &device{typ: typ, id: id}
 	var body string
-	if err := tx.QueryRowContext(ctx, `SELECT body, created_at FROM thing WHERE org = $1 AND type = $2 AND id = $3`, org, typ, id).Scan(&body, &d.made); err != nil {
+	const q = `SELECT body, created_at FROM thing WHERE org = $1 AND type = $2 AND id = $3`
+	if err := sealed.QueryRow(ctx, tx, q, org, typ, id).Scan(sealed.ThingBody.Into(&body, org, typ, id), &d.made); err != nil {
 		return nil, fmt.Errorf("read thing: %w", err)
 	}
 	var t Thing

@@ -14,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -111,7 +112,8 @@ func (s *Service) CreateThing(ctx context.Context, a iam.Actor, org auth.OrgID, 
 		if err != nil {
 			return fmt.Errorf("encode thing: %w", err)
 		}
-		_, err = tx.ExecContext(ctx, `INSERT INTO thing (org, type, id, body, created_at) VALUES ($1, $2, $3, $4, $5)`, org, typ.Type, t.ID, string(text), t.Created.UnixMicro())
+		const insert = `INSERT INTO thing (org, type, id, body, created_at) VALUES ($1, $2, $3, $4, $5)`
+		err = sealed.Exec(ctx, tx, insert, org, typ.Type, t.ID, sealed.ThingBody.Arg(string(text), org, typ.Type, t.ID), t.Created.UnixMicro())
 		if store.IsUnique(err) {
 			return errs.E(errs.Conflict, "thing %q exists", t.ID)
 		}
@@ -218,7 +220,8 @@ func (s *Service) UpdateThing(ctx context.Context, a iam.Actor, org auth.OrgID, 
 		if err != nil {
 			return fmt.Errorf("encode thing: %w", err)
 		}
-		if _, err := tx.ExecContext(ctx, `UPDATE thing SET body = $4 WHERE org = $1 AND type = $2 AND id = $3`, org, model.Type, id, string(text)); err != nil {
+		const update = `UPDATE thing SET body = $4 WHERE org = $1 AND type = $2 AND id = $3`
+		if err := sealed.Exec(ctx, tx, update, org, model.Type, id, sealed.ThingBody.Arg(string(text), org, model.Type, id)); err != nil {
 			return fmt.Errorf("write thing: %w", err)
 		}
 		return writeParts(ctx, tx, org, model, t)
@@ -237,7 +240,8 @@ func (s *Service) DeleteThing(ctx context.Context, a iam.Actor, org auth.OrgID, 
 func readThing(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, id string) (Thing, error) {
 	t := Thing{Type: typ, ID: id, Parts: map[string]Part{}}
 	var body string
-	if err := tx.QueryRowContext(ctx, `SELECT body FROM thing WHERE org = $1 AND type = $2 AND id = $3`, org, OfThings(typ), id).Scan(&body); err != nil {
+	row := sealed.QueryRow(ctx, tx, `SELECT body FROM thing WHERE org = $1 AND type = $2 AND id = $3`, org, OfThings(typ), id)
+	if err := row.Scan(sealed.ThingBody.Into(&body, org, OfThings(typ), id)); err != nil {
 		return t, store.NoRow(err, noThing(id))
 	}
 	if err := json.Unmarshal([]byte(body), &t); err != nil {

@@ -166,16 +166,9 @@ func (x Reach) hasDevice(ctx context.Context, tx *store.Tx, condition string, ar
 	return store.Value[bool](ctx, tx, `SELECT EXISTS (SELECT 1`+records.FromDevices+`AND `+condition+` AND `+reached+`)`, args...)
 }
 
-// plainText matches a text that JSON writes without escapes.
-var plainText = regexp.MustCompile(`^[\w .:-]+$`)
-
 // checkKey refuses a key of the metadata that no device has.
 func (x Reach) checkKey(ctx context.Context, tx *store.Tx, name selector.Name, most int) error {
-	hint := `{%`
-	if plainText.MatchString(name.LastKey()) {
-		hint = `%"` + name.LastKey() + `"%`
-	}
-	found, err := x.search(ctx, tx, name, hint, most)
+	found, err := x.search(ctx, tx, name, most)
 	if err != nil || found {
 		return err
 	}
@@ -192,13 +185,7 @@ func (x Reach) checkPattern(ctx context.Context, tx *store.Tx, name selector.Nam
 		}
 		return errs.E(errs.Invalid, "no device type is like %.40q; check its spelling and case with keepmq type list", name.Pattern)
 	}
-	hint := "%"
-	for part := range strings.SplitSeq(name.Pattern, "*") {
-		if plainText.MatchString(part) {
-			hint += part + "%"
-		}
-	}
-	found, err := x.search(ctx, tx, name, hint, most)
+	found, err := x.search(ctx, tx, name, most)
 	if err != nil || found {
 		return err
 	}
@@ -214,12 +201,23 @@ func searched(most int) string {
 	return fmt.Sprint(", among the first ", most)
 }
 
+// plainText matches a text that JSON writes without escapes.
+var plainText = regexp.MustCompile(`^[\w .:-]+$`)
+
+// literalsOf returns texts that a device's field must contain to have a key or to match a pattern. They spare most of the decoding.
+func literalsOf(name selector.Name) []string {
+	parts := strings.Split(name.Pattern, "*")
+	if name.Pattern == "" {
+		parts = []string{name.LastKey()}
+	}
+	return slices.DeleteFunc(parts, func(part string) bool { return !plainText.MatchString(part) })
+}
+
 // errFound ends a search.
 var errFound = errors.New("a device has the name")
 
 // search reports whether one of the first devices has a key or matches a pattern.
-// The database skips those whose stored text is not even LIKE hint.
-func (x Reach) search(ctx context.Context, tx *store.Tx, name selector.Name, hint string, most int) (bool, error) {
+func (x Reach) search(ctx context.Context, tx *store.Tx, name selector.Name, most int) (bool, error) {
 	var d selector.Device
 	column, text := `d.info`, &d.Info
 	switch name.Field {
@@ -230,13 +228,18 @@ func (x Reach) search(ctx context.Context, tx *store.Tx, name selector.Name, hin
 	case "metadata":
 		column, text = records.OwnersMetadata, &d.Metadata.JSON
 	}
-	reached, args := x.Where("d", []any{x.org, hint, most})
-	query := `SELECT m FROM (SELECT ` + column + ` AS m` + records.FromDevices + `AND ` + reached + ` LIMIT $3) AS searched WHERE m LIKE $2`
+	literals := literalsOf(name)
+	reached, args := x.Where("d", []any{x.org, most})
+	query := `SELECT d.type, d.id, ` + column + records.FromDevices + `AND ` + reached + ` LIMIT $2`
 	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
-		if err := rows.Scan(text); err != nil {
+		if err := rows.Scan(&d.Type, &d.ID, text); err != nil {
 			return err
 		}
-		if name.IsOf(&d) {
+		if err := records.OpenDetails(ctx, tx, x.org, d.DeviceName, &d.Info, &d.Metadata.JSON); err != nil {
+			return err
+		}
+		lacksOne := slices.ContainsFunc(literals, func(literal string) bool { return !strings.Contains(*text, literal) })
+		if !lacksOne && name.IsOf(&d) {
 			return errFound
 		}
 		return nil

@@ -14,7 +14,7 @@ import (
 
 // CountDeviceTypes returns how many device types of an organisation f chooses.
 func (r *Service) CountDeviceTypes(ctx context.Context, a iam.Actor, org auth.OrgID, f TypeFilter) (int64, error) {
-	if len(f.Metadata) == 0 {
+	if !f.byDetails() {
 		return r.access.CountChosen(ctx, a, org, "device_type", f.chosen(org), rbac.TypeRead)
 	}
 	ctx, _, err := r.access.Permit(ctx, a, org, rbac.TypeRead, rbac.Shared)

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -79,8 +80,9 @@ func (r *Service) DescribeDevice(ctx context.Context, a iam.Actor, org auth.OrgI
 		changed = d
 		const q = `UPDATE device SET info = $4, metadata = $5, extensions = $6, alert = $7, alert_at = $8, updated_at = $9, stated_metadata = $10
 			WHERE org = $1 AND type = $2 AND id = $3`
-		_, err = tx.ExecContext(ctx, q, org, typ, id, d.Info.Text(), d.Metadata, d.Extensions, d.Alert, store.MicrosOrZero(d.Alerted), now.UnixMicro(),
-			d.StatedMetadata)
+		details := d.Sealed()
+		err = sealed.Exec(ctx, tx, q, org, typ, id, details.Info, details.Metadata, details.Extensions, d.Alert, store.MicrosOrZero(d.Alerted),
+			now.UnixMicro(), details.StatedMetadata)
 		if err != nil {
 			return fmt.Errorf("update device: %w", err)
 		}
@@ -121,7 +123,8 @@ func (r *Service) DescribeDeviceType(ctx context.Context, a iam.Actor, org auth.
 		t.Updated = now
 		slices.Sort(names)
 		const q = `UPDATE device_type SET description = $3, info = $4, metadata = $5, updated_at = $6 WHERE org = $1 AND id = $2`
-		if _, err := tx.ExecContext(ctx, q, org, id, t.Description, t.Info.Text(), t.Metadata, now.UnixMicro()); err != nil {
+		info, metadata := sealed.TypeInfo.Arg(t.Info.Text(), org, id), sealed.TypeMetadata.Arg(t.Metadata, org, id)
+		if err := sealed.Exec(ctx, tx, q, org, id, t.Description, info, metadata, now.UnixMicro()); err != nil {
 			return iam.Effect{}, fmt.Errorf("update device type: %w", err)
 		}
 		return iam.Effect{Org: org, Action: "type.describe", Target: id, Detail: map[string]any{"changed": names}}, nil

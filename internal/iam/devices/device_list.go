@@ -60,17 +60,20 @@ func (f DeviceFilter) check() error {
 // million: with a prefix and no type that order is by id, else by type and id.
 // What is compared with an empty string appended is a mere check of what the
 // index found; written so, the planner does not look for another index for it.
+// It leaves out Info and Metadata, which are sealed.
 func (f DeviceFilter) Query(org auth.OrgID, typ, id string, limit int) (string, []any) {
+	return f.query(records.DeviceColumns, org, typ, id, limit)
+}
+
+func (f DeviceFilter) query(columns string, org auth.OrgID, typ, id string, limit int) (string, []any) {
 	q, order := f.chosen(org, typ, id)
 	where := strings.Join(q.Where, " AND ")
-	return `SELECT ` + records.DeviceColumns + ` FROM device WHERE ` + where + ` ORDER BY ` + order + ` LIMIT ` + q.Arg(limit), q.Args
+	return `SELECT ` + columns + ` FROM device WHERE ` + where + ` ORDER BY ` + order + ` LIMIT ` + q.Arg(limit), q.Args
 }
 
 // chosen returns the conditions of query, and the order in which it reads.
 func (f DeviceFilter) chosen(org auth.OrgID, typ, id string) (iam.Statement, string) {
 	q := iam.Statement{Args: []any{org}, Where: []string{"org = $1"}}
-	says(&q, f.Info)
-	f.Metadata.narrow(&q)
 	if f.GatewayType != "" {
 		q.And("gateway_type || '' = %s", f.GatewayType)
 	}
@@ -158,24 +161,31 @@ func (f DeviceFilter) reordered(q *iam.Statement, typ, id string) (order string)
 	return "type" + direction + ", id" + direction
 }
 
+// byDetails reports whether f needs a filteredList.
+func (f DeviceFilter) byDetails() bool { return len(f.Metadata) > 0 || f.Info != records.DeviceInfo{} }
+
 func (r *Service) deviceList(org auth.OrgID, f DeviceFilter) filteredList[records.Device] {
 	return filteredList[records.Device]{
-		filter:   f.Metadata,
-		metadata: func(d records.Device) string { return d.Metadata },
-		read: func(ctx context.Context, after records.Device, limit int) ([]records.Device, error) {
-			q, args := f.Query(org, after.Type, after.ID, limit)
-			return iam.List[records.Device](ctx, r.core, q, args...)
+		from: r.core, info: f.Info, metadata: f.Metadata,
+		candidates: func(after records.DeviceName, limit int) (string, []any) {
+			return f.query(`type, id, info, metadata`, org, after.Type, after.ID, limit)
+		},
+		open: func(ctx context.Context, tx *store.Tx, name records.DeviceName, info, metadata *string) error {
+			return records.OpenDetails(ctx, tx, org, name, info, metadata)
+		},
+		read: func(ctx context.Context, tx *store.Tx, name records.DeviceName) (records.Device, error) {
+			return records.ReadDevice(ctx, tx, org, name.Type, name.ID)
 		},
 	}
 }
 
-// says adds the condition that what is stored as info has the fields of i that are not
-// empty. Within a text of JSON no quotation mark stands alone, so that a field is found
-// nowhere but in its place.
-func says(q *iam.Statement, i records.DeviceInfo) {
-	for _, field := range i.Fields() {
-		q.And("REPLACE(info, %s, '') <> info", field)
+// devicesAfter returns up to limit of the devices that f chooses.
+func (r *Service) devicesAfter(ctx context.Context, org auth.OrgID, f DeviceFilter, after records.DeviceName, limit int) ([]records.Device, error) {
+	if f.byDetails() {
+		return r.deviceList(org, f).first(ctx, after, limit)
 	}
+	q, args := f.Query(org, after.Type, after.ID, limit)
+	return iam.List[records.Device](ctx, r.core, q, args...)
 }
 
 // Devices lists the devices of an organisation that f chooses.
@@ -201,7 +211,7 @@ func (r *Service) Devices(ctx context.Context, a iam.Actor, org auth.OrgID, f De
 			return nil, "", nil
 		}
 	}
-	all, err := r.deviceList(org, f).first(ctx, records.Device{Type: key[0], ID: key[1]}, size+1)
+	all, err := r.devicesAfter(ctx, org, f, records.DeviceName{Type: key[0], ID: key[1]}, size+1)
 	if err != nil {
 		return nil, "", err
 	}
@@ -248,7 +258,7 @@ func (r *Service) CountDevices(ctx context.Context, a iam.Actor, org auth.OrgID,
 			return 0, nil
 		}
 	}
-	if len(f.Metadata) > 0 {
+	if f.byDetails() {
 		return r.deviceList(org, f).count(ctx)
 	}
 	q, _ := f.chosen(org, "", "")

@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -156,9 +157,10 @@ func (r *Service) insertRow(ctx context.Context, tx *store.Tx, d records.Device,
 	const q = `INSERT INTO device (org, type, id, uid, class, gateway_type, gateway_id, token_hash, token_version, created_at, token_at, scram, registers,
 			info, metadata, extensions, maker_kind, maker, stated_metadata, sighted)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19)`
-	_, err := tx.ExecContext(ctx, q, d.Org, d.Type, d.ID, uid, d.Class, gatewayType, gatewayID,
+	details := d.Sealed()
+	err := sealed.Exec(ctx, tx, q, d.Org, d.Type, d.ID, uid, d.Class, gatewayType, gatewayID,
 		tokens.HashToken(r.core.Ring, d.Principal(), f.Token), d.TokenVersion, d.Created.UnixMicro(), iam.OrNull(f.Scram), d.Registers,
-		d.Info.Text(), d.Metadata, d.Extensions, int64(d.Maker.Kind), d.Maker.ID, d.StatedMetadata, from == discovered)
+		details.Info, details.Metadata, details.Extensions, int64(d.Maker.Kind), d.Maker.ID, details.StatedMetadata, from == discovered)
 	if store.IsUnique(err) {
 		return d, errs.E(errs.Conflict, "device %q of type %q exists", d.ID, d.Type)
 	}

@@ -39,7 +39,7 @@ func (f *Facts) InAny(groups []string) bool {
 func ReadFacts(ctx context.Context, from store.Viewer, org auth.OrgID, sources ...string) (map[string]*Facts, error) {
 	all := map[string]*Facts{}
 	gatewayGroup := records.GatewayGroups + string(org) + ":"
-	add := func(rows *sql.Rows) error {
+	add := func(tx *store.Tx, rows *sql.Rows) error {
 		var d selector.Device
 		var group string
 		if err := rows.Scan(&d.Type, &d.ID, &d.Gateway, &d.Disabled, &d.Info, &d.Metadata.JSON, &group); err != nil {
@@ -48,6 +48,9 @@ func ReadFacts(ctx context.Context, from store.Viewer, org auth.OrgID, sources .
 		name := d.String()
 		f := all[name]
 		if f == nil {
+			if err := records.OpenDetails(ctx, tx, org, d.DeviceName, &d.Info, &d.Metadata.JSON); err != nil {
+				return err
+			}
 			f = &Facts{Device: d, Groups: []string{gatewayGroup + name}}
 			if d.Gateway != "" {
 				f.Groups = append(f.Groups, gatewayGroup+d.Gateway)
@@ -65,7 +68,10 @@ func ReadFacts(ctx context.Context, from store.Viewer, org auth.OrgID, sources .
 			records.OwnersMetadata + `, COALESCE(g.group_id, '')
 			FROM device d LEFT JOIN resource_group_device g ON g.org = d.org AND g.type = d.type AND g.device = d.id
 			WHERE d.org = $1 AND (d.type, d.id) IN ` + records.NameList(&q, some)
-		if err := store.Each(ctx, from, add, query, q.Args...); err != nil {
+		err := from.View(ctx, func(tx *store.Tx) error {
+			return store.Each(ctx, tx, func(rows *sql.Rows) error { return add(tx, rows) }, query, q.Args...)
+		})
+		if err != nil {
 			return nil, fmt.Errorf("read devices: %w", err)
 		}
 	}

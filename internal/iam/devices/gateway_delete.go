@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -23,7 +24,7 @@ func (r *Service) checkMayDelete(ctx context.Context, a iam.Actor, org auth.OrgI
 		if err := reach.CheckUnshared(ctx, tx, name); err != nil {
 			return err
 		}
-		attached, err := store.List(ctx, tx, (*records.Device).ScanRow, `SELECT `+records.DeviceColumns+records.FromAttached, org, name.Type, name.ID)
+		attached, err := sealed.List(ctx, tx, (*records.Device).ScanRow, `SELECT `+records.DeviceColumns+records.FromAttached, org, name.Type, name.ID)
 		if err != nil || len(attached) == 0 {
 			return errs.While("list attached devices", err)
 		}

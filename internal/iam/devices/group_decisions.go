@@ -14,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/decision"
 	"github.com/keepmq/keepmq/internal/storage/resource"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -128,7 +129,8 @@ func recordMetadata(ctx context.Context, tx *store.Tx, before, after records.Dev
 	const q = `INSERT INTO last_metadata (org, type, device, uid, metadata, changed_at) SELECT org, type, id, uid, $4, $5 FROM device
 		WHERE org = $1 AND type = $2 AND id = $3 AND EXISTS (SELECT 1 FROM resource_group WHERE org = $1)
 		ON CONFLICT (org, type, device, uid) DO UPDATE SET metadata = excluded.metadata, changed_at = excluded.changed_at`
-	return store.Exec(ctx, tx, q, after.Org, after.Type, after.ID, ownersMetadata(after), now.UnixMicro())
+	metadata := sealed.LastMetadata.Arg(ownersMetadata(after), after.Org, after.Type, after.ID)
+	return sealed.Exec(ctx, tx, q, after.Org, after.Type, after.ID, metadata, now.UnixMicro())
 }
 
 func ownersMetadata(d records.Device) string { return cmp.Or(d.StatedMetadata, d.Metadata, "{}") }
@@ -209,7 +211,10 @@ func (r *Service) regroupRestored(ctx context.Context, tx *store.Tx, org auth.Or
 func (r *Service) followLaterMetadata(ctx context.Context, tx *store.Tx, org auth.OrgID, name records.DeviceName, groups []groupMove) (bool, error) {
 	const q = `SELECT m.metadata FROM last_metadata m JOIN device d ON d.org = m.org AND d.type = m.type AND d.id = m.device AND d.uid = m.uid
 		WHERE m.org = $1 AND m.type = $2 AND m.device = $3`
-	found, err := store.Column[string](ctx, tx, q, org, name.Type, name.ID)
+	scan := func(metadata *string, row store.Scanner) error {
+		return row.Scan(sealed.LastMetadata.Into(metadata, org, name.Type, name.ID))
+	}
+	found, err := sealed.List(ctx, tx, scan, q, org, name.Type, name.ID)
 	if err != nil || len(found) == 0 {
 		return false, err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -327,7 +328,8 @@ func (r *Service) patchMetadata(ctx context.Context, tx *store.Tx, d records.Dev
 
 func (r *Service) storeMetadata(ctx context.Context, tx *store.Tx, before, d records.Device) error {
 	const q = `UPDATE device SET metadata = $4, stated_metadata = $5, updated_at = $6 WHERE org = $1 AND type = $2 AND id = $3`
-	if err := store.Exec(ctx, tx, q, d.Org, d.Type, d.ID, d.Metadata, d.StatedMetadata, r.core.Now().UnixMicro()); err != nil {
+	details := d.Sealed()
+	if err := sealed.Exec(ctx, tx, q, d.Org, d.Type, d.ID, details.Metadata, details.StatedMetadata, r.core.Now().UnixMicro()); err != nil {
 		return errs.While("update device", err)
 	}
 	return r.tellDetails(ctx, tx, before, d)

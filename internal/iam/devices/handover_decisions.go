@@ -15,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/decision"
 	"github.com/keepmq/keepmq/internal/storage/resource"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -30,8 +31,9 @@ type handoverOrder struct {
 	left               bool   // the device has left the group to since
 }
 
-func (o *handoverOrder) fields() []any {
-	return []any{&o.org, &o.device.Type, &o.device.ID, &o.made, &o.date, &o.to, &o.toWhere, &o.from, &o.metadata}
+func (o *handoverOrder) scan(row store.Scanner) error {
+	return row.Scan(&o.org, &o.device.Type, &o.device.ID, &o.made, &o.date, &o.to, &o.toWhere, &o.from,
+		sealed.HandoverMetadata.Into(&o.metadata, &o.org, &o.device.Type, &o.device.ID))
 }
 
 const isHandoverOrder = ` WHERE org = $1 AND type = $2 AND device = $3 AND made_at = $4`
@@ -62,7 +64,8 @@ func recordHandover(ctx context.Context, tx *store.Tx, org auth.OrgID, n NewHand
 	const q = `INSERT INTO handover_order (org, type, device, made_at, date_at, to_group, to_where, from_groups, metadata, due, since)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, FALSE,
 			(SELECT COALESCE(MAX(deleted_at), 0) FROM device_tombstone WHERE org = $1 AND source = $10 AND handed_at = 0))`
-	return store.Exec(ctx, tx, q, org, d.Type, d.ID, h.Made, h.Date, h.To, groups[0].Where, strings.Join(h.From, " "), metadata, h.Source)
+	return sealed.Exec(ctx, tx, q, org, d.Type, d.ID, h.Made, h.Date, h.To, groups[0].Where, strings.Join(h.From, " "),
+		sealed.HandoverMetadata.Arg(metadata, org, d.Type, d.ID), h.Source)
 }
 
 func eraseHandoverOrders(ctx context.Context, tx *store.Tx, d resource.ErasedDevice) error {
@@ -96,7 +99,7 @@ func noteHandoverDue(ctx context.Context, tx *store.Tx, c *decision.Change) erro
 func (r *Service) handOverAllAgain(ctx context.Context) error {
 	const q = `SELECT org, type, device, made_at, date_at, to_group, to_where, from_groups, metadata FROM handover_order
 		WHERE due AND org NOT IN (` + records.RestoringOrgs + `) ORDER BY made_at`
-	due, err := store.Collect(store.ForAll(ctx), r.core.DB, (*handoverOrder).fields, q)
+	due, err := sealed.List(store.ForAll(ctx), r.core.DB, (*handoverOrder).scan, q)
 	if err != nil {
 		return err
 	}

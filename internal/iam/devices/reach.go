@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -136,7 +137,8 @@ func (r *Service) Describe(ctx context.Context, tx *store.Tx, org auth.OrgID, ty
 	}
 	r.watchers.DeviceChanged(tx, org, typ, id)
 	const q = `UPDATE device SET info = $4, metadata = $5, updated_at = $6, stated_metadata = $7 WHERE org = $1 AND type = $2 AND id = $3`
-	_, err = tx.ExecContext(ctx, q, org, typ, id, d.Info.Text(), d.Metadata, r.core.Now().UnixMicro(), d.StatedMetadata)
+	details := d.Sealed()
+	err = sealed.Exec(ctx, tx, q, org, typ, id, details.Info, details.Metadata, r.core.Now().UnixMicro(), details.StatedMetadata)
 	if err != nil {
 		return errs.While("update device", err)
 	}

@@ -252,7 +252,13 @@ func (s Selection) scan(ctx context.Context, from store.Viewer, query string, ar
 				d.LastSeen = max(seenItself, cmp.Or(unstored, seenByOther))
 			}
 			batch.Cursor = d.DeviceName
-			if allowed && s.condition.Matches(&d) {
+			if !allowed {
+				return nil
+			}
+			if err := records.OpenDetails(ctx, tx, s.reach.org, d.DeviceName, &d.Info, &d.Metadata.JSON); err != nil {
+				return err
+			}
+			if s.condition.Matches(&d) {
 				batch.Devices = append(batch.Devices, d.DeviceName)
 			}
 			return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -63,8 +64,8 @@ func InsertType(ctx context.Context, tx *store.Tx, t records.DeviceType) error {
 	}
 	const q = `INSERT INTO device_type (org, id, class, description, created_at, certificate_hours, info, metadata, mapping)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)`
-	_, err := tx.ExecContext(ctx, q, t.Org, t.ID, t.Class, t.Description, t.Created.UnixMicro(), t.CertificateHours, t.Info.Text(), t.Metadata,
-		records.MappingText(t.Mapping))
+	err := sealed.Exec(ctx, tx, q, t.Org, t.ID, t.Class, t.Description, t.Created.UnixMicro(), t.CertificateHours,
+		sealed.TypeInfo.Arg(t.Info.Text(), t.Org, t.ID), sealed.TypeMetadata.Arg(t.Metadata, t.Org, t.ID), records.MappingText(t.Mapping))
 	if store.IsUnique(err) {
 		return errs.E(errs.Conflict, "device type %q exists", t.ID)
 	}
@@ -81,6 +82,9 @@ type TypeFilter struct {
 	Descending bool // reverses the order
 }
 
+// byDetails reports whether f needs a filteredList.
+func (f TypeFilter) byDetails() bool { return len(f.Metadata) > 0 || f.Info != records.DeviceInfo{} }
+
 func (f TypeFilter) chosen(org auth.OrgID) iam.Statement {
 	q := iam.Statement{Args: []any{org}, Where: []string{"org = $1"}}
 	if f.ID != "" {
@@ -89,26 +93,48 @@ func (f TypeFilter) chosen(org auth.OrgID) iam.Statement {
 	if f.Class != "" {
 		q.And("class = %s", f.Class)
 	}
-	says(&q, f.Info)
-	f.Metadata.narrow(&q)
 	return q
 }
 
-func (r *Service) typeList(org auth.OrgID, f TypeFilter) filteredList[records.DeviceType] {
+// query returns the statement for up to limit types that follow after. It leaves out Info and Metadata, which are sealed.
+func (f TypeFilter) query(columns string, org auth.OrgID, after string, limit int) (string, []any) {
 	follows, order := "id > %s", "id"
 	if f.Descending {
 		follows, order = "id < %s", "id DESC"
 	}
+	q := f.chosen(org)
+	if after != "" {
+		q.And(follows, after)
+	}
+	query := `SELECT ` + columns + ` FROM device_type WHERE ` + strings.Join(q.Where, " AND ") + ` ORDER BY ` + order + ` LIMIT ` + q.Arg(limit)
+	return query, q.Args
+}
+
+// typesAfter returns up to limit of the types that f chooses.
+func (r *Service) typesAfter(ctx context.Context, org auth.OrgID, f TypeFilter, after string, limit int) ([]records.DeviceType, error) {
+	if f.byDetails() {
+		return r.typeList(org, f).first(ctx, records.DeviceName{ID: after}, limit)
+	}
+	q, args := f.query(records.TypeColumns, org, after, limit)
+	return iam.List[records.DeviceType](ctx, r.core, q, args...)
+}
+
+func (r *Service) typeList(org auth.OrgID, f TypeFilter) filteredList[records.DeviceType] {
 	return filteredList[records.DeviceType]{
-		filter:   f.Metadata,
-		metadata: func(t records.DeviceType) string { return t.Metadata },
-		read: func(ctx context.Context, after records.DeviceType, limit int) ([]records.DeviceType, error) {
-			q := f.chosen(org)
-			if after.ID != "" {
-				q.And(follows, after.ID)
+		from: r.core, info: f.Info, metadata: f.Metadata,
+		candidates: func(after records.DeviceName, limit int) (string, []any) {
+			return f.query(`'', id, info, metadata`, org, after.ID, limit)
+		},
+		open: func(ctx context.Context, tx *store.Tx, name records.DeviceName, info, metadata *string) (err error) {
+			*info, err = sealed.TypeInfo.Open(ctx, tx, *info, org, name.ID)
+			if err != nil {
+				return err
 			}
-			query := `SELECT ` + records.TypeColumns + ` FROM device_type WHERE ` + strings.Join(q.Where, " AND ") + ` ORDER BY ` + order + ` LIMIT ` + q.Arg(limit)
-			return iam.List[records.DeviceType](ctx, r.core, query, q.Args...)
+			*metadata, err = sealed.TypeMetadata.Open(ctx, tx, *metadata, org, name.ID)
+			return err
+		},
+		read: func(ctx context.Context, tx *store.Tx, name records.DeviceName) (records.DeviceType, error) {
+			return records.ReadType(ctx, tx, org, name.ID)
 		},
 	}
 }
@@ -130,7 +156,7 @@ func (r *Service) DeviceTypes(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	if err := f.Metadata.check(); err != nil {
 		return nil, "", err
 	}
-	all, err := r.typeList(org, f).first(ctx, records.DeviceType{ID: key[0]}, size+1)
+	all, err := r.typesAfter(ctx, org, f, key[0], size+1)
 	if err != nil {
 		return nil, "", err
 	}

@@ -139,7 +139,8 @@ func (i DeviceInfo) Text() string {
 	return string(b)
 }
 
-// Fields returns what is not empty in i, each as it stands in its text.
+// Fields returns what is not empty in i, each as it stands in its text. Quotation marks within values
+// are escaped, so another text contains a field only if it has the same value.
 func (i DeviceInfo) Fields() (all []string) {
 	said := map[string]string{}
 	_ = json.Unmarshal([]byte(i.Text()), &said) // of nothing said there is no text

@@ -9,6 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -72,13 +73,15 @@ func (d Device) Affected() []auth.Principal {
 const DeviceColumns = `org, type, id, class, gateway_type, gateway_id, registers, disabled, token_version, created_at,
 	info, metadata, extensions, alert, alert_at, updated_at, maker_kind, maker, stated_metadata`
 
-// ScanRow reads the value from a database row.
+// ScanRow reads the value from a database row, which must come from package sealed.
 func (d *Device) ScanRow(row store.Scanner) error {
 	var kind int64
 	var gatewayType, gatewayID, info string
+	key := []any{&d.Org, &d.Type, &d.ID}
 	err := row.Scan(&d.Org, &d.Type, &d.ID, &d.Class, &gatewayType, &gatewayID,
 		&d.Registers, &d.Disabled, &d.TokenVersion, store.UnixTime(&d.Created),
-		&info, &d.Metadata, &d.Extensions, &d.Alert, store.Time(&d.Alerted), store.Time(&d.Updated), &kind, &d.Maker.ID, &d.StatedMetadata)
+		sealed.DeviceInfo.Into(&info, key...), sealed.DeviceMetadata.Into(&d.Metadata, key...), sealed.DeviceExtensions.Into(&d.Extensions, key...),
+		&d.Alert, store.Time(&d.Alerted), store.Time(&d.Updated), &kind, &d.Maker.ID, sealed.DeviceStatedMetadata.Into(&d.StatedMetadata, key...))
 	if err != nil {
 		return err
 	}
@@ -92,6 +95,32 @@ func (d *Device) ScanRow(row store.Scanner) error {
 	return err
 }
 
+// SealedDetails are the details of a device as arguments of sealed.Exec.
+type SealedDetails struct{ Info, Metadata, StatedMetadata, Extensions any }
+
+// Sealed returns what to store for the details of d.
+func (d Device) Sealed() SealedDetails {
+	key := []any{d.Org, d.Type, d.ID}
+	return SealedDetails{
+		Info:           sealed.DeviceInfo.Arg(d.Info.Text(), key...),
+		Metadata:       sealed.DeviceMetadata.Arg(d.Metadata, key...),
+		StatedMetadata: sealed.DeviceStatedMetadata.Arg(d.StatedMetadata, key...),
+		Extensions:     sealed.DeviceExtensions.Arg(d.Extensions, key...),
+	}
+}
+
+// OpenDetails decrypts in place what a query has read of a device's info, and of its metadata or OwnersMetadata. Either may be nil.
+func OpenDetails(ctx context.Context, tx *store.Tx, org auth.OrgID, d DeviceName, info, metadata *string) (err error) {
+	if info != nil {
+		*info, err = sealed.DeviceInfo.OpenIn(ctx, tx, *info, string(org), d.Type, d.ID)
+	}
+	if err != nil || metadata == nil {
+		return err
+	}
+	*metadata, err = sealed.DeviceMetadata.OpenIn(ctx, tx, *metadata, string(org), d.Type, d.ID)
+	return err
+}
+
 // NoDevice returns the error for an unknown device.
 func NoDevice(typ, id string) error {
 	return errs.E(errs.NotFound, "device %q of type %q not found", id, typ)
@@ -100,5 +129,5 @@ func NoDevice(typ, id string) error {
 // ReadDevice reads one device from the store.
 func ReadDevice(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, id string) (Device, error) {
 	const q = `SELECT ` + DeviceColumns + ` FROM device WHERE org = $1 AND type = $2 AND id = $3`
-	return iam.One[Device](tx.QueryRowContext(ctx, q, org, typ, id), NoDevice(typ, id))
+	return iam.One[Device](sealed.QueryRow(ctx, tx, q, org, typ, id), NoDevice(typ, id))
 }

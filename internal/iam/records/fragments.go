@@ -37,7 +37,7 @@ const (
 	FromDevice = FromDevices + `AND d.type = $2 AND d.id = $3 `
 	// DeviceNames selects TYPE:ID for the devices of the organisation $1. More conditions may follow.
 	DeviceNames = `SELECT d.type || ':' || d.id` + FromDevices
-	// OwnersMetadata is the metadata of the device d that conditions see.
+	// OwnersMetadata is the metadata of the device d that conditions see. It is sealed, like d.info: see OpenDetails.
 	OwnersMetadata = `COALESCE(NULLIF(d.stated_metadata, ''), d.metadata)`
 	// GroupsOfDevice selects the groups that the device of FromDevice was put into.
 	GroupsOfDevice = `SELECT group_id FROM resource_group_device WHERE org = $1 AND type = $2 AND device = $3`

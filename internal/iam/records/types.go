@@ -9,6 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/pki/ca"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -35,11 +36,12 @@ type DeviceType struct {
 // TypeColumns lists the columns of one device type, in the order ScanRow reads them.
 const TypeColumns = `org, id, class, description, created_at, certificate_hours, info, metadata, updated_at, mapping`
 
-// ScanRow reads the value from a database row.
+// ScanRow reads the value from a database row, which must come from package sealed.
 func (t *DeviceType) ScanRow(row store.Scanner) error {
 	var info, mapped string
 	err := row.Scan(&t.Org, &t.ID, &t.Class, &t.Description, store.UnixTime(&t.Created),
-		&t.CertificateHours, &info, &t.Metadata, store.Time(&t.Updated), &mapped)
+		&t.CertificateHours, sealed.TypeInfo.Into(&info, &t.Org, &t.ID), sealed.TypeMetadata.Into(&t.Metadata, &t.Org, &t.ID),
+		store.Time(&t.Updated), &mapped)
 	if err != nil {
 		return err
 	}
@@ -81,5 +83,5 @@ func NoType(id string) error {
 // ReadType reads one device type from the store.
 func ReadType(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (DeviceType, error) {
 	const q = `SELECT ` + TypeColumns + ` FROM device_type WHERE org = $1 AND id = $2`
-	return iam.One[DeviceType](tx.QueryRowContext(ctx, q, org, id), NoType(id))
+	return iam.One[DeviceType](sealed.QueryRow(ctx, tx, q, org, id), NoType(id))
 }

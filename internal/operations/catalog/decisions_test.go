@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/operations/catalog"
 	"github.com/keepmq/keepmq/internal/storage/decision"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/storage/store/dbtest"
 )
@@ -261,4 +262,16 @@ func (g triggers) applies(row string, deleted bool) string {
 		return "TRUE"
 	}
 	return strings.Join(terms, " AND ")
+}
+
+// A restore takes decisions from after its backup. It has the later generations of the installation's key, and not of an organisation's.
+func TestSealedValuesInTheJournalHaveTheInstallationsKey(t *testing.T) {
+	for _, c := range sealed.Columns {
+		inJournal := slices.ContainsFunc(catalog.Decisions, func(r decision.Rule) bool {
+			return r.Table == c.Table && slices.Contains(r.Columns(), c.Name)
+		})
+		if c.Row[0] == "org" && c.InJournal != inJournal {
+			t.Errorf("%s: InJournal must be %v", c, inJournal)
+		}
+	}
 }

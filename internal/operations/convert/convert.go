@@ -20,6 +20,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/device/mgmt"
 	"github.com/keepmq/keepmq/internal/integration/route"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -61,6 +62,7 @@ var steps = []step{
 	{format: 15, what: "delays of alarms", run: func(ctx context.Context, s State) error { return alarm.ConvertCheckpoints(ctx, s.DB) }},
 	{format: 18, what: "lists of addresses", run: func(ctx context.Context, s State) error { return alert.MoveOldAddresses(ctx, s.DB) }},
 	{format: 18, what: "standing alarms", run: convertAlarms},
+	{format: 20, what: "details of devices", slow: true, run: sealDeviceDetails},
 }
 
 // Run takes all steps. One that fails, as with an organisation's damaged key, does not hold up the others.
@@ -100,6 +102,10 @@ func sealPersonalData(ctx context.Context, s State) error {
 		return sealed.Upgrade(ctx, s.DB, nil)
 	}
 	return sealed.Upgrade(ctx, s.DB, s.Audit.HashOldTargets)
+}
+
+func sealDeviceDetails(ctx context.Context, s State) error {
+	return sealed.UpgradeDevices(ctx, s.DB, func(ctx context.Context) error { return mgmt.SealOldLogData(ctx, s.DB) })
 }
 
 func redactURLs(ctx context.Context, s State) error {

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -35,8 +36,10 @@ func readFirmwareField(ctx context.Context, tx *store.Tx, org auth.OrgID, d reco
 	q := `SELECT d.info, d.named, COALESCE(w.name, ''), COALESCE(w.version, ''), COALESCE(w.followed, FALSE)
 		FROM (SELECT info, ` + mgmt.NamedVersion + ` AS named` + records.FromDevice + `) AS d
 		LEFT JOIN device_software w ON w.org = $1 AND w.type = $2 AND w.device = $3 ORDER BY w.name`
-	fields := func(x *row) []any { return []any{&x.info, &x.named, &x.Name, &x.Version, &x.followed} }
-	rows, err := store.Collect(ctx, tx, fields, q, org, d.Type, d.ID)
+	scan := func(x *row, from store.Scanner) error {
+		return from.Scan(sealed.DeviceInfo.Into(&x.info, org, d.Type, d.ID), &x.named, &x.Name, &x.Version, &x.followed)
+	}
+	rows, err := sealed.List(ctx, tx, scan, q, org, d.Type, d.ID)
 	field := firmwareField{org: org, device: d}
 	for _, x := range rows {
 		field.value, field.named = records.InfoField(x.info, "fwVersion"), x.named != ""

@@ -17,6 +17,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/ota/artifact"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -144,7 +145,10 @@ func (s *Service) ready(ctx context.Context, tx *store.Tx, r Rollout) ([]managed
 	in := func(state string, some span) ([]managed, error) {
 		q := iam.Statement{Args: []any{r.org, r.ID, state, state == waiting, r.terms.window.Open(s.Now()), s.Now().Add(time.Minute).UnixMicro(), 2 * chunk}}
 		query := query + some.condition(&q) + ` LIMIT $7`
-		return store.Collect(ctx, tx, func(m *managed) []any { return append(m.fields(), &m.info, &m.named) }, query, q.Args...)
+		scan := func(m *managed, row store.Scanner) error {
+			return row.Scan(append(m.fields(), sealed.DeviceInfo.Into(&m.info, r.org, &m.Type, &m.Device), &m.named)...)
+		}
+		return sealed.List(ctx, tx, scan, query, q.Args...)
 	}
 	downloaded, err := in(busy, span{})
 	if err != nil || r.slots <= 0 {

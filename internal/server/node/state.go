@@ -88,6 +88,9 @@ func (s *state) unlock(ctx context.Context) error {
 	if err := runSteps(ctx, s.checkInstallation, s.openRing, s.openAudit, s.checkState); err != nil {
 		return err
 	}
+	if err := s.ring.LoadAll(ctx); err != nil {
+		return err
+	}
 	s.convertAtStart(ctx)
 	return nil
 }

@@ -246,6 +246,46 @@ func (r *Ring) Sealer(ctx context.Context, org auth.OrgID) (*Sealer, error) {
 	return nil, errs.E(errs.Unavailable, "keys are being changed; try again")
 }
 
+// Loaded returns what Sealer does if that need not read the database, and otherwise nil.
+func (r *Ring) Loaded(org auth.OrgID) *Sealer {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.sealers[org]
+}
+
+// LoadAll reads the keys of all organisations. Otherwise a transaction that opens a value may need a second connection to
+// read its key, and the first requests after a start can take all connections and then wait for each other.
+// A damaged key is left to whoever asks for it.
+func (r *Ring) LoadAll(ctx context.Context) error {
+	type row struct {
+		name    string
+		wrapped []byte
+	}
+	r.mu.RLock()
+	changes := r.changes
+	r.mu.RUnlock()
+	all, err := store.Collect(store.ForAll(ctx), r.db, func(x *row) []any { return []any{&x.name, &x.wrapped} }, `SELECT name, wrapped FROM data_key`)
+	if err != nil {
+		return fmt.Errorf("read data keys: %w", err)
+	}
+	for _, x := range all {
+		org, ok := orgOf(x.name)
+		if !ok {
+			continue
+		}
+		key, err := r.decrypt(x.name, x.wrapped)
+		if err != nil {
+			continue
+		}
+		s, err := newSealer(org, key)
+		if err != nil {
+			return fmt.Errorf("open data key: %w", err)
+		}
+		r.keep(org, s, changes)
+	}
+	return nil
+}
+
 // keep remembers s unless a key was changed since it was read, which may have
 // been this one: then it has to be read again.
 func (r *Ring) keep(org auth.OrgID, s *Sealer, changes uint64) (*Sealer, bool) {

@@ -1,6 +1,7 @@
 package sealed
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,8 +17,13 @@ import (
 // Methods take a row as the values of the columns in Row, or pointers to them.
 type Column struct {
 	Table, Name string
-	// Row are the columns that a value is bound to. If the first is org, that organisation's key seals it.
+	// Row are the columns that a value is bound to. If the first is org, that organisation's key seals it, unless InJournal is set.
 	Row []string
+	// InJournal says that the journal of decisions has copies of the values. The installation's key seals them: a restore
+	// takes them from after its backup, and gets the later generations of only that key with them.
+	InJournal bool
+	// Like names another column of the table to which the values are bound, so that a query can choose between the two.
+	Like string
 	// Key is the table's primary key, if that is not Row.
 	Key []string
 	// Hashed says that the column is looked up. It then holds Hash of the value, and the
@@ -36,18 +42,30 @@ const Unreadable = "[this text is damaged, or its key is]"
 func (c *Column) String() string { return c.Table + "." + c.Name }
 
 // place returns the organisation whose key seals the column in a row, and the location that the value is bound to.
-func (c *Column) place(row []any) (org, place string) {
+func (c *Column) place(row []string) (org, place string) {
 	if len(row) != len(c.Row) {
 		panic("sealed: " + c.String() + " is bound to " + strings.Join(c.Row, ", "))
 	}
-	parts := []string{"keepmq column 1", c.Table, c.Name}
-	for _, v := range row {
-		parts = append(parts, fmt.Sprint(reflect.Indirect(reflect.ValueOf(v))))
+	if c.Row[0] == "org" && !c.InJournal {
+		org = row[0]
 	}
-	if c.Row[0] == "org" {
-		org = parts[3]
+	parts := make([]string, 0, 8) // stays on the stack
+	parts = append(parts, "keepmq column 1", c.Table, cmp.Or(c.Like, c.Name))
+	return org, strings.Join(append(parts, row...), "\x00")
+}
+
+// texts returns the values of a row as they are in its place.
+func texts(row []any) []string {
+	all := make([]string, len(row))
+	for i, v := range row {
+		value := reflect.Indirect(reflect.ValueOf(v))
+		if value.Kind() == reflect.String {
+			all[i] = value.String()
+		} else {
+			all[i] = fmt.Sprint(value)
+		}
 	}
-	return org, strings.Join(parts, "\x00")
+	return all
 }
 
 // Seal returns the stored form of value in a row.
@@ -55,7 +73,7 @@ func (c *Column) Seal(ctx context.Context, tx *store.Tx, value string, row ...an
 	if value == "" || tx.Keys() == nil {
 		return value, nil
 	}
-	org, place := c.place(row)
+	org, place := c.place(texts(row))
 	stored, err := tx.Keys().Seal(ctx, org, place, value)
 	if err != nil {
 		return "", fmt.Errorf("seal %s: %w", c, err)
@@ -65,6 +83,14 @@ func (c *Column) Seal(ctx context.Context, tx *store.Tx, value string, row ...an
 
 // Open returns the value for its stored form in a row.
 func (c *Column) Open(ctx context.Context, tx *store.Tx, stored string, row ...any) (string, error) {
+	if !strings.HasPrefix(stored, mark) {
+		return stored, nil
+	}
+	return c.OpenIn(ctx, tx, stored, texts(row)...)
+}
+
+// OpenIn is Open for a row of texts. It allocates less, which counts in a scan of a whole fleet.
+func (c *Column) OpenIn(ctx context.Context, tx *store.Tx, stored string, row ...string) (string, error) {
 	if !strings.HasPrefix(stored, mark) {
 		return stored, nil
 	}

@@ -1,9 +1,15 @@
 package sealed
 
+import "slices"
+
 var (
 	byID    = []string{"id"}
 	byOrgID = []string{"org", "id"}
 	byEntry = []string{"org", "incident", "number"}
+
+	byTypeID   = []string{"org", "type", "id"}
+	byDevice   = []string{"org", "type", "device"}
+	byLogEntry = []string{"org", "type", "device", "id"}
 )
 
 // The sealed columns. Their names and rows are part of the stored format.
@@ -50,8 +56,40 @@ var (
 	ErasureIdentifiers = &Column{Table: "erasure", Name: "identifiers", Row: byID}
 )
 
-// Columns lists them all, the one that may be very large last.
-var Columns = []*Column{
+// The sealed columns that describe devices, or hold copies of that.
+var (
+	DeviceInfo           = &Column{Table: "device", Name: "info", Row: byTypeID}
+	DeviceMetadata       = &Column{Table: "device", Name: "metadata", Row: byTypeID}
+	DeviceStatedMetadata = &Column{Table: "device", Name: "stated_metadata", Row: byTypeID, Like: "metadata"}
+	DeviceExtensions     = &Column{Table: "device", Name: "extensions", Row: byTypeID}
+	TypeInfo             = &Column{Table: "device_type", Name: "info", Row: byOrgID}
+	TypeMetadata         = &Column{Table: "device_type", Name: "metadata", Row: byOrgID}
+	ThingBody            = &Column{Table: "thing", Name: "body", Row: byTypeID}
+
+	DevicePlace      = &Column{Table: "device_location", Name: "place", Row: byDevice}
+	DeviceLogMessage = &Column{Table: "device_log", Name: "message", Row: byLogEntry, Lenient: true}
+	DeviceLogData    = &Column{Table: "device_log", Name: "sealed_data", Row: byLogEntry}
+	ReplacedMetadata = &Column{Table: "managed_device", Name: "replaced_metadata", Row: byDevice, Lenient: true}
+	DecoderState     = &Column{Table: "decoder_state", Name: "content", Row: byDevice}
+	JobFilter        = &Column{Table: "device_job", Name: "filter", Row: byOrgID}
+
+	LastMetadata = &Column{Table: "last_metadata", Name: "metadata", Row: byDevice, InJournal: true,
+		Key: []string{"org", "type", "device", "uid"}}
+	HandoverMetadata = &Column{Table: "handover_order", Name: "metadata", Row: byDevice, InJournal: true,
+		Key: []string{"org", "type", "device", "made_at"}}
+)
+
+// Columns lists them all.
+var Columns = slices.Concat(deviceColumns, personalColumns)
+
+// deviceColumns are sealed since stored format 20.
+var deviceColumns = []*Column{
+	TypeInfo, TypeMetadata, ThingBody, JobFilter, HandoverMetadata, DevicePlace, DeviceInfo, DeviceMetadata, DeviceStatedMetadata,
+	DeviceExtensions, LastMetadata, ReplacedMetadata, DecoderState, DeviceLogMessage, DeviceLogData,
+}
+
+// personalColumns are sealed since stored format 12, or since they exist. The one that may be very large is last.
+var personalColumns = []*Column{
 	PersonName, PersonEmail, SignInSubject, InvitationEmail, LetterAddress, LetterError, MailedCodeAddress, PasswordAskEmail,
 	AlertEmails, AlertSubject, AlertSummary, DeliveryTarget, DeliveryBody, DeliveryError, AlarmSummary, AlarmComment,
 	IncidentWords, IncidentStep, TunnelRequester, TunnelApprover, TunnelEnding, VersionAuthor, RevisionAuthor,

@@ -46,6 +46,9 @@ func IsHash(stored string) bool { return strings.HasPrefix(stored, hashed) }
 type keys struct{ ring *keyring.Ring }
 
 func (k keys) sealer(ctx context.Context, org string) (*keyring.Sealer, error) {
+	if s := k.ring.Loaded(auth.OrgID(org)); s != nil {
+		return s, nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, keyWait)
 	defer cancel()
 	return k.ring.Sealer(ctx, auth.OrgID(org))
@@ -79,23 +82,25 @@ func (k keys) Open(ctx context.Context, org, place, stored string) (string, erro
 	if len(stored) < len(byOrg) {
 		return "", ErrUnreadable
 	}
-	box, err := encoding.DecodeString(stored[len(byOrg):])
+	buffer := make([]byte, 0, len(place)+len(stored)*3/2) // for the place, the box and the value
+	buffer, err := encoding.AppendDecode(append(buffer, place...), []byte(stored[len(byOrg):]))
 	if err != nil {
 		return "", ErrUnreadable
 	}
+	bound, box, spare := buffer[:len(place)], buffer[len(place):], buffer[len(buffer):]
 	var value []byte
 	switch stored[:len(byOrg)] {
 	case byInstallation:
 		value, err = k.ring.Open(place, box)
 	case byOrg:
 		sealer, failed := k.sealer(ctx, org)
-		if lacksKey(failed) {
+		if failed != nil && lacksKey(failed) {
 			return "", errors.Join(ErrUnreadable, failed)
 		}
 		if failed != nil {
 			return "", failed
 		}
-		value, err = sealer.Open(nil, box, []byte(place))
+		value, err = sealer.Open(spare, box, bound)
 	default:
 		return "", ErrUnreadable
 	}

@@ -7,12 +7,14 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// The steps that Upgrade and UpgradeURLs record. Package sqlite reads these, to know when to rebuild its file.
+// The steps that Upgrade, UpgradeURLs and UpgradeDevices record. Package sqlite reads these, to know when to rebuild its file.
 const (
-	stepFound     = "found clear text"
-	stepDone      = "done"
-	stepFoundURLs = "found clear URLs"
-	stepDoneURLs  = "URLs done"
+	stepFound        = "found clear text"
+	stepDone         = "done"
+	stepFoundURLs    = "found clear URLs"
+	stepDoneURLs     = "URLs done"
+	stepFoundDevices = "found clear details"
+	stepDoneDevices  = "details done"
 )
 
 // Upgrade seals the values that earlier releases stored in the clear, and then calls indexLog, which finishes the audit log.
@@ -27,11 +29,11 @@ func Upgrade(ctx context.Context, db store.DB, indexLog func(context.Context) er
 	// Rows that are sealed are skipped quickly, so only the end is recorded.
 	// If one column fails, as with an organisation's damaged key, the other columns are still sealed.
 	var failures []error
-	for _, c := range Columns {
+	for _, c := range personalColumns {
 		if c == AuditRecord && indexLog == nil {
 			continue
 		}
-		failures = append(failures, c.sealOld(ctx, db))
+		failures = append(failures, c.sealOld(ctx, db, stepFound))
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -43,6 +45,28 @@ func Upgrade(ctx context.Context, db store.DB, indexLog func(context.Context) er
 		return err
 	}
 	return db.Update(ctx, func(tx *store.Tx) error { return record(ctx, tx, stepDone) })
+}
+
+// UpgradeDevices is Upgrade for the details of devices. sealRest converts what has moved to another column.
+// All that it seals belongs to a log entry, whose message is found here too.
+func UpgradeDevices(ctx context.Context, db store.DB, sealRest func(context.Context) error) error {
+	ctx = store.ForAll(ctx)
+	done, err := recorded(ctx, db, stepDoneDevices)
+	if err != nil || done {
+		return err
+	}
+	var failures []error
+	for _, c := range deviceColumns {
+		failures = append(failures, c.sealOld(ctx, db, stepFoundDevices))
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+	}
+	failures = append(failures, sealRest(ctx))
+	if err := errors.Join(failures...); err != nil {
+		return err
+	}
+	return db.Update(ctx, func(tx *store.Tx) error { return record(ctx, tx, stepDoneDevices) })
 }
 
 // Upgraded reports whether Upgrade has finished.
@@ -69,12 +93,13 @@ func UpgradeURLs(ctx context.Context, db store.DB, redact func() error) error {
 // NoteClearURL records that tx replaces a URL which was stored in the clear.
 func NoteClearURL(ctx context.Context, tx *store.Tx) error { return record(ctx, tx, stepFoundURLs) }
 
-func (c *Column) sealOld(ctx context.Context, db store.DB) error {
+// sealOld seals the values that are in the clear, and records the step found with the first of them.
+func (c *Column) sealOld(ctx context.Context, db store.DB, found string) error {
 	var noted *store.Tx
 	return c.visit(ctx, db.Update, "substr("+c.Name+", 1, 1) <> '"+mark+"'", func(tx *store.Tx, x Cell) error {
 		if noted != tx {
 			noted = tx
-			if err := record(ctx, tx, stepFound); err != nil {
+			if err := record(ctx, tx, found); err != nil {
 				return err
 			}
 		}

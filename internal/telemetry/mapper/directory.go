@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -298,7 +299,8 @@ func (dir *directory) update(ctx context.Context, tx *store.Tx) error {
 	for d, c := range dir.changed {
 		typ, id := d.principal.TypeAndID()
 		if c.state != "" {
-			if _, err := tx.ExecContext(ctx, saveState, dir.org, typ, id, d.key.name, c.state); err != nil {
+			state := sealed.DecoderState.Arg(c.state, dir.org, typ, id)
+			if err := sealed.Exec(ctx, tx, saveState, dir.org, typ, id, d.key.name, state); err != nil {
 				return errs.While("store a decoder's state", err)
 			}
 		}
@@ -327,11 +329,14 @@ func (dir *directory) updateInfo(ctx context.Context, tx *store.Tx, d *device) e
 
 // states returns what the decoders have stored, by type and device name.
 func (dir *directory) states(ctx context.Context) (map[string]map[string]string, error) {
-	type row struct{ typ, name, content string }
+	type row struct{ typ, id, name, content string }
 	var rows []row
 	err := dir.view(ctx, func(tx *store.Tx) (err error) {
-		const q = `SELECT type, name, content FROM decoder_state WHERE org = $1`
-		rows, err = store.Collect(ctx, tx, func(r *row) []any { return []any{&r.typ, &r.name, &r.content} }, q, dir.org)
+		const q = `SELECT type, device, name, content FROM decoder_state WHERE org = $1`
+		scan := func(r *row, from store.Scanner) error {
+			return from.Scan(&r.typ, &r.id, &r.name, sealed.DecoderState.Into(&r.content, dir.org, &r.typ, &r.id))
+		}
+		rows, err = sealed.List(ctx, tx, scan, q, dir.org)
 		return err
 	})
 	states := map[string]map[string]string{}

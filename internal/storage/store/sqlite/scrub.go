@@ -45,7 +45,8 @@ func (db *DB) scrub(ctx context.Context) error {
 }
 
 // scrubMarks returns the mark for which the file was last rebuilt, and the mark that is due. Bit 0 stands for the
-// sealing of personal data, bit 1 for the sealing of URLs, and the other bits for the time of the last erasure.
+// sealing of personal data, bit 1 for the sealing of URLs, and the other bits for the time of the last erasure,
+// plus one for the sealing of devices' details.
 // The mark is kept in user_version, which is not replicated, so each node rebuilds its own file.
 func (db *DB) scrubMarks(ctx context.Context) (had, due int64, err error) {
 	var hasSteps, hasTombstones bool
@@ -58,7 +59,8 @@ func (db *DB) scrubMarks(ctx context.Context) (had, due int64, err error) {
 	query := `SELECT (SELECT COUNT(*) = 2 FROM sealing_step WHERE name IN ('found clear text', 'done'))`
 	if hasTombstones {
 		query += ` + 2 * (SELECT COUNT(*) = 2 FROM sealing_step WHERE name IN ('found clear URLs', 'URLs done'))
-			+ 4 * (SELECT COALESCE(MAX(erased_at), 0) % 500000000 FROM device_tombstone)`
+			+ 4 * (SELECT COALESCE(MAX(erased_at), 0) % 500000000 FROM device_tombstone)
+			+ 4 * (SELECT COUNT(*) = 2 FROM sealing_step WHERE name IN ('found clear details', 'details done'))`
 	}
 	err = db.write.QueryRowContext(ctx, query).Scan(&due)
 	return had, due | had&1, err
