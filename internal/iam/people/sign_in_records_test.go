@@ -38,22 +38,21 @@ func TestSignInIsInTheLogOfEachOrganisationThatItOpens(t *testing.T) {
 		}
 		return a
 	}
-	signedIn := func(token secret.String, _ iam.Actor, err error) secret.String {
-		t.Helper()
-		require.OK(t, err)
-		return token
-	}
 
 	_, code, err := s.People.Invite(ctx, s.Admin, people.Invitation{Org: s.IoT, Email: annsEmail, Role: "member"}, 0)
 	require.OK(t, err)
-	ann := check("invitation", signedIn(s.People.Enter(ctx, code, "Ann", people.ForConsole, home1, "test")), s.IoT)
+	token, _, err := s.People.Enter(ctx, code, "Ann", people.ForConsole, home1, "test")
+	require.OK(t, err)
+	ann := check("invitation", token, s.IoT)
 	s.Join(t, s.Twin, ann.Principal.ID, "member")
 	s.Join(t, suspended, ann.Principal.ID, "member")
 	require.Value(s.Members.SetMember(ctx, s.Admin, suspended, ann.Principal.ID, members.MemberChange{Disabled: new(true)}))
 
 	require.Value(s.People.SetMe(ctx, ann, people.PersonChange{Email: new(annsEmail)}))
 	require.OK(t, s.People.SetPassword(ctx, ann, secret.String{}, secret.New(annsPassword)))
-	ann = check("password", signedIn(logIn(ctx, s.World, annsPassword, "", home1)), s.IoT, s.Twin)
+	token, _, err = logIn(ctx, s.World, annsPassword, "", home1)
+	require.OK(t, err)
+	ann = check("password", token, s.IoT, s.Twin)
 
 	device, request, err := s.OAuth.AskSignIn(home1, "keepmq-cli")
 	require.OK(t, err)
@@ -63,13 +62,21 @@ func TestSignInIsInTheLogOfEachOrganisationThatItOpens(t *testing.T) {
 
 	require.Value(s.People.AddPasskey(ctx, ann, "blue", []byte("credential"), `{"n":1}`))
 	passkey := require.Value(s.People.FindPasskey(ctx, []byte("credential")))
-	check(people.FactorPasskey, signedIn(s.People.SignInPasskey(ctx, passkey, `{"n":2}`, false, home1, "test")), s.IoT, s.Twin)
+	token, _, err = s.People.SignInPasskey(ctx, passkey, `{"n":2}`, false, home1, "test")
+	require.OK(t, err)
+	check(people.FactorPasskey, token, s.IoT, s.Twin)
 
 	code = require.Value(s.People.NewAccessCode(ctx, iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: s.Person}, Admin: true}))
-	check("code", signedIn(s.People.SignIn(ctx, code, home1, "test")), s.IoT)
+	token, _, err = s.People.SignIn(ctx, code, home1, "test")
+	require.OK(t, err)
+	check("code", token, s.IoT)
 
 	provider, bob := putProvider(t, s, corp(s)), people.External{Subject: "1", Name: "Bob", Groups: []string{"engineers"}}
-	first := check("provider corp", signedIn(s.People.SignInExternal(ctx, provider, bob, home1, "test")), s.IoT)
+	token, _, err = s.People.SignInExternal(ctx, provider, bob, home1, "test")
+	require.OK(t, err)
+	first := check("provider corp", token, s.IoT)
 	s.Join(t, s.Twin, first.Principal.ID, "member")
-	check("provider corp", signedIn(s.People.SignInExternal(ctx, provider, bob, home1, "test")), s.IoT)
+	token, _, err = s.People.SignInExternal(ctx, provider, bob, home1, "test")
+	require.OK(t, err)
+	check("provider corp", token, s.IoT)
 }
