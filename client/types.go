@@ -528,15 +528,16 @@ type BatchDevice struct {
 
 // Belonging is as the API has it.
 type Belonging struct {
-	Ends   string `json:"ends,omitzero"` // Why it cannot be handed over; absent: it can.
-	Item   string `json:"item"`          // How a removal names it, as KIND:ID.
-	Kind   string `json:"kind"`          // key, bridge, link, route, automation, report, invitation, enrolment, sign-in, queue or job.
-	Name   string `json:"name,omitzero"`
-	Note   string `json:"note,omitzero"`
-	Owner  string `json:"owner"`           // As KIND:ID. Unless seen is set, it is the member or one of their API keys.
-	Secret bool   `json:"secret,omitzero"` // It has a token or an address that the member may know, and that a removal can replace.
-	Seen   bool   `json:"seen,omitzero"`   // The member does not own it, and was shown its token.
-	Unsure bool   `json:"unsure,omitzero"` // With seen: the audit log no longer says who was shown the token. No default applies to it.
+	Ends      string `json:"ends,omitzero"`       // Why it cannot be handed over; absent: it can.
+	InDevices bool   `json:"in_devices,omitzero"` // With seen: devices use the secret, so only device_tokens or an item ends it.
+	Item      string `json:"item"`                // How a removal names it, as KIND:ID.
+	Kind      string `json:"kind"`                // Such as key, bridge, link, route, automation, report, invitation, enrolment, download-token or device-tokens.
+	Name      string `json:"name,omitzero"`
+	Note      string `json:"note,omitzero"`
+	Owner     string `json:"owner"`           // As KIND:ID. Unless seen is set, it is the member or one of their API keys.
+	Secret    bool   `json:"secret,omitzero"` // It has a token or an address that the member may know, and that a removal can replace.
+	Seen      bool   `json:"seen,omitzero"`   // The member does not own it, and was shown its token.
+	Unsure    bool   `json:"unsure,omitzero"` // With seen: the audit log no longer says who was shown the token. No default applies to it.
 }
 
 // Belongings is as the API has it.
@@ -1546,7 +1547,7 @@ type DownloadToken struct {
 	ID           string    `json:"id"`
 	Label        string    `json:"label,omitzero"`         // Who or what it is for.
 	MaxDownloads int64     `json:"max_downloads,omitzero"` // 0 or absent: any number.
-	Names        string    `json:"names,omitzero"`         // Comma-separated patterns, such as firmware or pump-*@2.*. Default: all.
+	Names        string    `json:"names,omitzero"`         // Comma-separated patterns, such as firmware or pump-*@2.*; * is all. Required, except with gateway.
 }
 
 // EarlierUnit is as the API has it.
@@ -2043,8 +2044,10 @@ type GroupPreview struct {
 
 // GroupRole is as the API has it.
 type GroupRole struct {
-	Group string `json:"group"`
-	Role  string `json:"role"`
+	AllDevices bool     `json:"all_devices,omitzero"` // In a change: lifts the limit that this entry had.
+	Group      string   `json:"group"`
+	Groups     []string `json:"groups,omitzero"` // Limits the role to these groups of devices. Absent: as before, or for a new entry all devices.
+	Role       string   `json:"role"`
 }
 
 // Handover is as the API has it.
@@ -3263,18 +3266,22 @@ type MemberChange struct {
 
 // MemberRemoval is as the API has it.
 type MemberRemoval struct {
-	Default   string          `json:"default,omitzero"`    // The action for all that items leave out. What an API key owns follows that key.
-	DryRun    bool            `json:"dry_run,omitzero"`    // Say what would happen, and change nothing.
-	Items     []RemovalChoice `json:"items,omitzero"`      // Exceptions.
-	NewTokens bool            `json:"new_tokens,omitzero"` // With default: replace the tokens and addresses of what stays.
+	Default      string          `json:"default,omitzero"`       // The action for all that items leave out. What an API key owns follows that key.
+	DeviceTokens string          `json:"device_tokens,omitzero"` // For the tokens of devices and MQTT users that the member was shown.
+	DryRun       bool            `json:"dry_run,omitzero"`       // Say what would happen, and change nothing.
+	Items        []RemovalChoice `json:"items,omitzero"`         // Exceptions.
+	KeepTokens   bool            `json:"keep_tokens,omitzero"`   // Let the secrets that the member knows, and that are not replaced, go on working.
+	NewTokens    bool            `json:"new_tokens,omitzero"`    // With default: replace the tokens and addresses of what stays.
 }
 
 // MemberTerms is as the API has it.
 type MemberTerms struct {
-	End           time.Time `json:"end,omitzero"`            // The end that an administrator has set.
-	ProviderRole  string    `json:"provider_role"`           // The role that their groups give.
-	ProviderUntil time.Time `json:"provider_until,omitzero"` // When the membership lapses without another sign-in.
-	RoleLimit     string    `json:"role_limit,omitzero"`     // The lower role that an administrator has set.
+	End            time.Time `json:"end,omitzero"`             // The end that an administrator has set.
+	Invited        bool      `json:"invited,omitzero"`         // They have accepted an invitation, so their role and groups are set here.
+	ProviderGroups []string  `json:"provider_groups,omitzero"` // The groups of devices that their groups give. Absent: all devices.
+	ProviderRole   string    `json:"provider_role"`            // The role that their groups give.
+	ProviderUntil  time.Time `json:"provider_until,omitzero"`  // When the membership lapses without another sign-in.
+	RoleLimit      string    `json:"role_limit,omitzero"`      // The lower role that an administrator has set.
 }
 
 // MeterExchange is as the API has it.
@@ -3546,7 +3553,7 @@ type NewDownloadToken struct {
 	ID           string    `json:"id"`
 	Label        string    `json:"label,omitzero"`         // Who or what it is for.
 	MaxDownloads int64     `json:"max_downloads,omitzero"` // 0 or absent: any number.
-	Names        string    `json:"names,omitzero"`         // Comma-separated patterns, such as firmware or pump-*@2.*. Default: all.
+	Names        string    `json:"names,omitzero"`         // Comma-separated patterns, such as firmware or pump-*@2.*; * is all. Required, except with gateway.
 	Token        string    `json:"token"`                  // Shown only this once.
 }
 
@@ -3574,12 +3581,13 @@ type NewGroup struct {
 
 // NewHandover is as the API has it.
 type NewHandover struct {
-	Date           time.Time      `json:"date,omitzero"`            // From when the readings are the next customer's. Not in the future. Default: now.
-	DryRun         bool           `json:"dry_run,omitzero"`         // Say what would happen, and change nothing.
-	From           []string       `json:"from,omitzero"`            // The former customer's groups. Default: the only group that the device was put into by hand.
-	Metadata       map[string]any `json:"metadata,omitzero"`        // A merge patch for the device's metadata, for groups with conditions.
-	NewCredentials bool           `json:"new_credentials,omitzero"` // Replace its token, and end its certificates and enrolment tokens.
-	To             string         `json:"to"`                       // The next customer's group.
+	Date            time.Time      `json:"date,omitzero"`             // From when the readings are the next customer's. Not in the future. Default: now.
+	DryRun          bool           `json:"dry_run,omitzero"`          // Say what would happen, and change nothing.
+	From            []string       `json:"from,omitzero"`             // The former customer's groups. Default: the only group that the device was put into by hand.
+	KeepCredentials bool           `json:"keep_credentials,omitzero"` // Keep them. One of the two is required if a customer may have issued them.
+	Metadata        map[string]any `json:"metadata,omitzero"`         // A merge patch for the device's metadata, for groups with conditions.
+	NewCredentials  bool           `json:"new_credentials,omitzero"`  // Replace its token, and end its certificates and enrolment tokens.
+	To              string         `json:"to"`                        // The next customer's group.
 }
 
 // NewIncident is as the API has it.
@@ -4231,26 +4239,28 @@ type RegisteredCertificate struct {
 
 // RemovalChoice is as the API has it.
 type RemovalChoice struct {
-	Action   string `json:"action"` // The caller takes it over, or it is deleted. One that is only seen stays; end replaces its token.
-	Item     string `json:"item"`
-	NewToken bool   `json:"new_token,omitzero"` // Replace its token or address.
+	Action    string `json:"action"` // The caller takes it over, or it is deleted. One that is only seen stays; end replaces its token.
+	Item      string `json:"item"`
+	KeepToken bool   `json:"keep_token,omitzero"` // Let its token or address go on working, although the member knows it.
+	NewToken  bool   `json:"new_token,omitzero"`  // Replace its token or address.
 }
 
 // RemovalOutcome is as the API has it.
 type RemovalOutcome struct {
-	Advice  string `json:"advice,omitzero"`
-	Ends    string `json:"ends,omitzero"` // Why it cannot be handed over; absent: it can.
-	Item    string `json:"item"`          // How a removal names it, as KIND:ID.
-	Kind    string `json:"kind"`          // key, bridge, link, route, automation, report, invitation, enrolment, sign-in, queue or job.
-	Name    string `json:"name,omitzero"`
-	Note    string `json:"note,omitzero"`
-	Owner   string `json:"owner"`            // As KIND:ID. Unless seen is set, it is the member or one of their API keys.
-	Renewed bool   `json:"renewed,omitzero"` // Its token or address is replaced.
-	Result  string `json:"result"`           // What is stopped has no owner until somebody takes it over.
-	Secret  bool   `json:"secret,omitzero"`  // It has a token or an address that the member may know, and that a removal can replace.
-	Seen    bool   `json:"seen,omitzero"`    // The member does not own it, and was shown its token.
-	Token   string `json:"token,omitzero"`   // The new token, or the new address of a link. Shown this once.
-	Unsure  bool   `json:"unsure,omitzero"`  // With seen: the audit log no longer says who was shown the token. No default applies to it.
+	Advice    string `json:"advice,omitzero"`
+	Ends      string `json:"ends,omitzero"`       // Why it cannot be handed over; absent: it can.
+	InDevices bool   `json:"in_devices,omitzero"` // With seen: devices use the secret, so only device_tokens or an item ends it.
+	Item      string `json:"item"`                // How a removal names it, as KIND:ID.
+	Kind      string `json:"kind"`                // Such as key, bridge, link, route, automation, report, invitation, enrolment, download-token or device-tokens.
+	Name      string `json:"name,omitzero"`
+	Note      string `json:"note,omitzero"`
+	Owner     string `json:"owner"`            // As KIND:ID. Unless seen is set, it is the member or one of their API keys.
+	Renewed   bool   `json:"renewed,omitzero"` // Its token or address is replaced.
+	Result    string `json:"result"`           // What is stopped has no owner until somebody takes it over.
+	Secret    bool   `json:"secret,omitzero"`  // It has a token or an address that the member may know, and that a removal can replace.
+	Seen      bool   `json:"seen,omitzero"`    // The member does not own it, and was shown its token.
+	Token     string `json:"token,omitzero"`   // The new token, or the new address of a link. Shown this once.
+	Unsure    bool   `json:"unsure,omitzero"`  // With seen: the audit log no longer says who was shown the token. No default applies to it.
 }
 
 // RemovalResult is as the API has it.
@@ -4397,6 +4407,7 @@ type Revocation struct {
 	Devices      int64 `json:"devices"`          // How many devices or MQTT users had them.
 	Outside      int64 `json:"outside,omitzero"` // How many of the certificates KeepMQ did not issue.
 	Revoked      bool  `json:"revoked"`          // false: it was only counted.
+	Tokens       bool  `json:"tokens,omitzero"`  // The device or user counts as stolen, so its tokens and enrolment tokens end too.
 }
 
 // RevokeCertificatesRequest is as the API has it.
@@ -5004,7 +5015,7 @@ type TokenTerms struct {
 	Group        string    `json:"group,omitzero"`         // A gateway token acts only for the devices of this group.
 	Label        string    `json:"label,omitzero"`         // Who or what it is for.
 	MaxDownloads int64     `json:"max_downloads,omitzero"` // 0 or absent: any number.
-	Names        string    `json:"names,omitzero"`         // Comma-separated patterns, such as firmware or pump-*@2.*. Default: all.
+	Names        string    `json:"names,omitzero"`         // Comma-separated patterns, such as firmware or pump-*@2.*; * is all. Required, except with gateway.
 }
 
 // TokenUse is as the API has it.

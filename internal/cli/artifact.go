@@ -186,18 +186,22 @@ func artifactTokenCreate(e *env) *cobra.Command {
 	var until string
 	var names []string
 	c := newCommand("create [LABEL]", "Create a token; it is shown once", args(0, 1))
-	c.Example = "  keepmq artifact token create --downloads 100 --expires 2027-06-30\n  keepmq artifact token create \"Acme Ltd\" --names 'pump-*@2.*' --expires 30d" +
+	c.Example = "  keepmq artifact token create --names '*' --downloads 100 --expires 2027-06-30\n" +
+		"  keepmq artifact token create \"Acme Ltd\" --names 'pump-*@2.*' --expires 30d" +
 		"\n  keepmq artifact token create --gateway --group hall-1"
 	c.Flags().Int64Var(&in.MaxDownloads, "downloads", 0, "allow this many downloads (default: any number)")
 	c.Flags().StringVar(&until, "expires", "", "the last day, a time, or a duration such as 30d (default: no end)")
-	c.Flags().StringSliceVar(&names, "names", nil, "allow only these, as NAME or NAME@VERSION with * for any characters")
+	c.Flags().StringSliceVar(&names, "names", nil, "the files that it opens, as NAME or NAME@VERSION with * for any characters; required without --gateway")
 	c.Flags().BoolVar(&in.Gateway, "gateway", false, "make a hawkBit gateway token, which gets updates for many devices")
 	c.Flags().StringVar(&in.Group, "group", "", "with --gateway: only for the devices of this group")
 	c.Flags().StringVar(&in.DeviceType, "type", "", "with --gateway: only for the devices of this type")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) (err error) {
 		in.Label, in.Names = first(a...), strings.Join(names, ",")
-		if c.Flags().Changed("downloads") && in.MaxDownloads < 1 || c.Flags().Changed("names") && in.Names == "" {
-			return usage(c, "--downloads must be 1 or more, and --names not empty; leave them out for no limit")
+		if c.Flags().Changed("downloads") && in.MaxDownloads < 1 {
+			return usage(c, "--downloads must be 1 or more; leave it out for no limit")
+		}
+		if in.Names == "" && !in.Gateway {
+			return usage(c, "--names must say which files the token opens, such as firmware or 'pump-*@2.*'; for all files, give --names '*'")
 		}
 		if c.Flags().Changed("expires") {
 			if in.Expires, err = parseUntil(until, time.Now()); err != nil {
@@ -210,7 +214,7 @@ func artifactTokenCreate(e *env) *cobra.Command {
 				scope := artifact.TokenTerms{Gateway: true, Group: t.Group, DeviceType: t.DeviceType}.Scope()
 				return e.facts("ID", t.ID, "Token", t.Token, "For", scope, "Expires", expires, "hawkBit URL", r.server+"/hawkbit", "Tenant", r.org)
 			}
-			return e.facts("ID", t.ID, "Token", t.Token, "Names", first(t.Names, "all"), "Downloads", downloads, "Expires", expires,
+			return e.facts("ID", t.ID, "Token", t.Token, "Names", t.Names, "Downloads", downloads, "Expires", expires,
 				"URL", r.server+"/ota/"+r.org+"/files/NAME/VERSION?token="+t.Token)
 		})
 	})

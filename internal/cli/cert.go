@@ -276,7 +276,8 @@ func certRevoke(e *env) *cobra.Command {
 		"Revoke device certificates and close their connections", args(0, 0))
 	c.Long = "It shows the number of certificates and asks first. REASON is key-compromise, superseded, cessation,\n" +
 		"affiliation-changed, privilege-withdrawn or unspecified; others read it in revocation lists. An authority\n" +
-		"is named by its key identifier (openssl x509 -ext authorityKeyIdentifier)."
+		"is named by its key identifier (openssl x509 -ext authorityKeyIdentifier). A device or user\n" +
+		"that is revoked for key-compromise counts as stolen, and also loses its tokens and enrolment tokens."
 	c.Example = "  keepmq cert revoke --device pump:p-7 --reason key-compromise"
 	f := c.Flags()
 	f.StringVar(&in.Serial, "serial", "", "this certificate, by its serial number")
@@ -319,12 +320,15 @@ func certRevoke(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			what := fmt.Sprintf("%d certificates of %d devices", h.Certificates, h.Devices)
+			if h.Tokens {
+				what += ", and all tokens of " + first(in.Device, in.User)
+			}
 			if *dryRun {
 				e.notePlace()
-				return e.result(h, func() error { return e.done("Would revoke %d certificates of %d devices.", h.Certificates, h.Devices) })
+				return e.result(h, func() error { return e.done("Would revoke %s.", what) })
 			}
-			question := fmt.Sprintf("Revoke %d certificates of %d devices?", h.Certificates, h.Devices)
-			if err := e.confirmed(question, "nothing was revoked"); err != nil {
+			if err := e.confirmed("Revoke "+what+"?", "nothing was revoked"); err != nil {
 				return err
 			}
 		}
@@ -337,7 +341,7 @@ func certRevoke(e *env) *cobra.Command {
 				e.note("That certificate was revoked before in this organisation.")
 			}
 			if single && in.Reason == "key-compromise" {
-				e.note("Its holder's other certificates stay valid, even with the same key. To revoke them all, use --device or --user.")
+				e.note("Its holder's other certificates stay valid, even with the same key, and so does its token. To revoke them all, use --device or --user.")
 			}
 			if in.Reason == "key-compromise" && (single || in.Device != "") {
 				e.note("A device whose key is blocked needs a new key to enrol again.")
@@ -346,7 +350,11 @@ func certRevoke(e *env) *cobra.Command {
 			if !single && (h.Certificates == 0 || h.Outside > 0) {
 				e.note("Of your own CA, this covers the certificates that clients have signed in with. For others, use --file or its revocation list.")
 			}
-			return e.facts("Revoked", strconv.FormatInt(h.Certificates, 10), "Of devices", strconv.FormatInt(h.Devices, 10))
+			tokens := ""
+			if h.Tokens {
+				tokens = "ended"
+			}
+			return e.facts("Revoked", strconv.FormatInt(h.Certificates, 10), "Of devices", strconv.FormatInt(h.Devices, 10), "Tokens", tokens)
 		})
 	})
 }

@@ -25,6 +25,8 @@ func deviceHandover(e *env) *cobra.Command {
 	set := c.Flags().StringArray("set", nil, "change one key of the metadata, as KEY=VALUE, for groups with conditions; repeatable")
 	unset := c.Flags().StringArray("unset", nil, "remove one key of the metadata; repeatable")
 	c.Flags().BoolVar(&in.NewCredentials, "new-credentials", false, "replace its token, and end its certificates and enrolment tokens")
+	c.Flags().BoolVar(&in.KeepCredentials, "keep-credentials", false, "keep its token and certificates, even if the former customer has issued them")
+	c.MarkFlagsMutuallyExclusive("new-credentials", "keep-credentials")
 	c.Flags().BoolVar(&in.DryRun, "dry-run", false, "say what would happen, and change nothing")
 	yes := yesFlag(c)
 	_ = c.MarkFlagRequired("to") // the flag exists

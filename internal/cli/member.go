@@ -52,6 +52,12 @@ func memberTerms(m client.Member) string {
 		return ""
 	}
 	text := "their groups last gave the role " + t.ProviderRole
+	if len(t.ProviderGroups) > 0 {
+		text += " for the groups " + strings.Join(t.ProviderGroups, ", ")
+	}
+	if t.Invited {
+		text += "; since an invitation, role and groups are set here"
+	}
 	if t.RoleLimit != "" {
 		text += "; limited here to " + t.RoleLimit
 	}

@@ -19,8 +19,9 @@ const (
 
 // removalFlags say what becomes of a leaver's belongings.
 type removalFlags struct {
-	handOver, end, newTokens, dryRun bool
-	except                           []string
+	handOver, end, newTokens, keepTokens, dryRun bool
+	deviceTokens                                 string
+	except                                       []string
 }
 
 func memberDelete(e *env) *cobra.Command {
@@ -31,12 +32,15 @@ func memberDelete(e *env) *cobra.Command {
 	c.Flags().BoolVar(&x.end, "end", false, "delete all that they own, and replace the other tokens that they were shown")
 	c.Flags().StringArrayVar(&x.except, "except", nil, "do the opposite with this item, by its name or as the list has it; repeatable")
 	c.Flags().BoolVar(&x.newTokens, "new-tokens", false, "replace the tokens and link addresses that they know, and print the new ones once")
+	c.Flags().BoolVar(&x.keepTokens, "keep-tokens", false, "let the tokens and link addresses that they know go on working")
+	c.Flags().StringVar(&x.deviceTokens, "device-tokens", "", "end or keep the tokens of devices and MQTT users that they were shown")
 	c.Flags().BoolVar(&x.dryRun, "dry-run", false, "only list what they own or, with --hand-over or --end, what would become of it")
 	c.MarkFlagsMutuallyExclusive("hand-over", "end")
+	c.MarkFlagsMutuallyExclusive("new-tokens", "keep-tokens")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		person, chosen := a[0], x.handOver || x.end
-		if !chosen && (x.newTokens || len(x.except) > 0) {
-			return usage(c, "--new-tokens and --except need --hand-over or --end")
+		if !chosen && (x.newTokens || x.keepTokens || x.deviceTokens != "" || len(x.except) > 0) {
+			return usage(c, "--new-tokens, --keep-tokens, --device-tokens and --except need --hand-over or --end")
 		}
 		if !chosen && x.dryRun {
 			return answerOf(r.api().ListBelongings(ctx, r.org, person)).print(e, e.printBelongings)
@@ -72,7 +76,7 @@ func memberDelete(e *env) *cobra.Command {
 	})
 }
 
-// removePlainly removes a member without choices, which the server refuses while they own an API key.
+// removePlainly removes a member without choices, which the server refuses while they own an API key or know a token.
 func (e *env) removePlainly(ctx context.Context, r *remote, person string, yes bool) error {
 	if err := e.sure(yes, "member "+person); err != nil {
 		return err
@@ -88,7 +92,7 @@ func (x removalFlags) request(c *cobra.Command, list client.Belongings) (client.
 	if x.end {
 		usual, opposite = opposite, usual
 	}
-	in := client.MemberRemoval{Default: usual, NewTokens: x.newTokens, DryRun: x.dryRun}
+	in := client.MemberRemoval{Default: usual, NewTokens: x.newTokens, KeepTokens: x.keepTokens, DeviceTokens: x.deviceTokens, DryRun: x.dryRun}
 	for _, name := range x.except {
 		matches := slices.DeleteFunc(slices.Clone(list.Items), func(b client.Belonging) bool {
 			return name != b.Item && name != b.Name && b.Kind+":"+name != b.Item
@@ -96,7 +100,11 @@ func (x removalFlags) request(c *cobra.Command, list client.Belongings) (client.
 		if len(matches) != 1 {
 			return in, usage(c, "--except %q matches %d items; give one ITEM of the list that --dry-run prints", name, len(matches))
 		}
-		in.Items = append(in.Items, client.RemovalChoice{Item: matches[0].Item, Action: opposite, NewToken: x.newTokens})
+		choice := client.RemovalChoice{Item: matches[0].Item, Action: opposite, NewToken: x.newTokens}
+		if matches[0].Seen && x.end { // the opposite of replacing its token
+			choice.NewToken, choice.KeepToken = false, true
+		}
+		in.Items = append(in.Items, choice)
 	}
 	return in, nil
 }
@@ -143,21 +151,27 @@ func (e *env) askAboutBelongings(list client.Belongings) (in client.MemberRemova
 	if action == "end" || list.Hidden > 0 {
 		in.Default = actionEnd
 	}
+	if action != "each" && slices.ContainsFunc(list.Items, func(b client.Belonging) bool { return b.InDevices }) {
+		in.DeviceTokens, err = e.pick("End the tokens of devices that they know? Those devices stay out until they get new ones.", "end", "keep")
+		if err != nil {
+			return in, err
+		}
+	}
 	if action == "end" {
 		return in, nil
 	}
 	renew := ""
-	if action == "take" && slices.ContainsFunc(list.Items, func(b client.Belonging) bool { return b.Secret }) {
+	if action == "take" && slices.ContainsFunc(list.Items, func(b client.Belonging) bool { return b.Secret && !b.InDevices }) {
 		renew, err = e.pick("Replace the tokens and addresses that they know? The old ones stop working at once.", "yes", "no")
 		if err != nil {
 			return in, err
 		}
 	}
 	for _, b := range list.Items {
-		if b.Ends != "" {
+		if b.Ends != "" || b.InDevices && action != "each" {
 			continue
 		}
-		choice := client.RemovalChoice{Item: b.Item, Action: actionHandOver, NewToken: renew == "yes" && !b.Unsure}
+		choice := client.RemovalChoice{Item: b.Item, Action: actionHandOver, NewToken: renew == "yes" && !b.Unsure, KeepToken: renew == "no"}
 		if action == "each" {
 			choice, err = e.askAboutBelonging(b)
 			if err != nil {
@@ -172,13 +186,15 @@ func (e *env) askAboutBelongings(list client.Belongings) (in client.MemberRemova
 func (e *env) askAboutBelonging(b client.Belonging) (client.RemovalChoice, error) {
 	question, answers := "take it over, or end it?", []string{"take", "end"}
 	switch {
+	case b.InDevices:
+		question, answers = "end it, which shuts the devices out until they get new tokens, or keep it?", []string{"end", "keep"}
 	case b.Seen:
 		question, answers = "give it a new token, or keep the one that they may know?", []string{"new", "keep"}
 	case b.Secret:
 		question, answers = "take it over with a new secret, take it as it is, or end it?", []string{"new", "take", "end"}
 	}
 	answer, err := e.pick(b.Item+" "+b.Name+": "+question, answers...)
-	choice := client.RemovalChoice{Item: b.Item, Action: actionHandOver, NewToken: answer == "new"}
+	choice := client.RemovalChoice{Item: b.Item, Action: actionHandOver, NewToken: answer == "new", KeepToken: answer == "take" || answer == "keep"}
 	if answer == "end" {
 		choice.Action = actionEnd
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/iam/people"
 )
 
 func providerCommand(e *env) *cobra.Command {
@@ -15,7 +16,9 @@ func providerCommand(e *env) *cobra.Command {
 }
 
 func providerRoles(p client.SignInProvider) string {
-	all := mapped(p.Roles, func(g client.GroupRole) string { return g.Group + "=" + g.Role })
+	all := mapped(p.Roles, func(g client.GroupRole) string {
+		return people.GroupRole{Group: g.Group, Role: g.Role, Groups: g.Groups}.String()
+	})
 	return strings.Join(all, ", ")
 }
 

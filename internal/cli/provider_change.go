@@ -3,11 +3,11 @@ package cli
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
@@ -20,9 +20,11 @@ func providerSet(e *env) *cobra.Command {
 		"with the port. People sign in at https://HOST/sign-in/organisation?org=ORG. If a person is in several\n" +
 		"groups, the first matching --role applies. The client's secret is asked for with --secret, or read from standard\n" +
 		"input with --secret-stdin. Settings that you leave out stay as they are; --role and --scope replace their lists.\n" +
+		"GROUP=ROLE@acme limits the role to the group of devices acme. That limit stays until you give another, or @* for all devices.\n" +
 		"Before a change, the command names who and what loses access."
 	c.Example = "  keepmq sign-in-provider set corp --issuer https://id.example.com --client-id keepmq --secret \\\n" +
-		"    --scope profile --scope email --role fleet-admins=manager --role engineers=member --second-factor mfa"
+		"    --scope profile --scope email --role fleet-admins=manager --role engineers=member --second-factor mfa\n" +
+		"  keepmq sign-in-provider set corp --role fleet-admins=manager --role acme-staff=viewer@acme"
 	f := c.Flags()
 	f.StringVar(&in.Issuer, "issuer", "", "its URL")
 	f.StringVar(&in.ClientID, "client-id", "", "KeepMQ's client id at the provider")
@@ -30,18 +32,18 @@ func providerSet(e *env) *cobra.Command {
 	f.BoolVar(&stdinSecret, "secret-stdin", false, "read the client's secret from standard input")
 	f.StringSliceVar(&in.Scopes, "scope", nil, `a scope to request besides openid; repeatable; "": none`)
 	f.StringVar(&in.GroupsClaim, "groups-claim", "", "the claim that lists groups (default: groups)")
-	f.StringArrayVar(&roles, "role", nil, "map a group to a role; repeatable")
+	f.StringArrayVar(&roles, "role", nil, "map a group to a role, as GROUP=ROLE or GROUP=ROLE@DEVICE-GROUP,...; repeatable")
 	f.StringSliceVar(&in.SecondFactor, "second-factor", nil, `the amr or acr values that count as a second factor; "": none`)
 	f.Int64Var(&in.Days, "days", 30, "how long a membership stays valid after a sign-in")
 	f.BoolVar(&in.Disabled, "disabled", false, "disable the provider; --disabled=false enables it")
 	ask := askAboutLosses(c)
 	return withRun(c, func(ctx context.Context, a []string) error {
 		for _, s := range roles {
-			i := strings.LastIndexByte(s, '=')
-			if i < 0 {
-				return hint("write it as --role engineers=member", "--role %q is not GROUP=ROLE", s)
+			g, ok := people.ParseGroupRole(s)
+			if !ok {
+				return hint("write it as --role engineers=member, or --role acme-staff=viewer@acme", "--role %q is not GROUP=ROLE", s)
 			}
-			in.Roles = append(in.Roles, client.GroupRole{Group: s[:i], Role: s[i+1:]})
+			in.Roles = append(in.Roles, client.GroupRole{Group: g.Group, Role: g.Role, Groups: g.Groups, AllDevices: g.AllDevices})
 		}
 		if withSecret || stdinSecret {
 			s, err := e.secret(stdinSecret, "KEEPMQ_CLIENT_SECRET", "client secret")

@@ -80,7 +80,7 @@ func TestContainAndUndo(t *testing.T) {
 	require.Value(w.r.Enrolment.Enrol(w.ctx, batch, records.DeviceName{Type: "sensor", ID: "enrolled"}, newRequest(), "192.0.2.66"))
 	_, _, err = w.Alerts.CreateWebhook(w.ctx, thief, alert.Contact{Org: w.org, Name: "tap", URL: "https://tap.invalid/"})
 	require.OK(t, err)
-	_, _, err = w.Artifacts.CreateToken(w.ctx, thief, w.org, artifact.TokenTerms{})
+	_, _, err = w.Artifacts.CreateToken(w.ctx, thief, w.org, artifact.TokenTerms{Names: "*"})
 	require.OK(t, err)
 
 	x, m := w.open(thief.Principal), Measures{Spare: []string{exposure.Name(spared.who)}, DryRun: true}

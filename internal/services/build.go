@@ -63,7 +63,7 @@ import (
 func New(ctx context.Context, c Config) (*Set, error) {
 	s := &Set{
 		Registry: c.Registry, Audit: c.Audit, Post: c.Post, Limits: c.Limits,
-		db: c.DB, ring: c.Ring, limitLog: c.LimitLog, url: c.URL, log: c.Log,
+		db: c.DB, ring: c.Ring, limitLog: c.LimitLog, url: c.URL, log: c.Log, signIn: c.SignIn,
 	}
 	s.MailServer = mailserver.New(mailserver.Config{DB: s.db, Ring: s.ring, People: s.Registry.People, Sender: s.Post.Mail, Log: s.log})
 	if err := s.MailServer.Load(ctx); err != nil {
@@ -108,6 +108,7 @@ func (s *Set) Open(ctx context.Context, p Process) error {
 	s.Registry.Access.SetReferences(catalog.References)
 	s.Registry.Access.AddBelongings(
 		s.Dashboards.Belongings(), s.Routes.Belongings(), s.Automations.Belongings(), s.Commands.Belongings(), s.Jobs.Belongings(),
+		s.Artifacts.Belongings(),
 	)
 	return s.LocalNetworks.Load(ctx)
 }

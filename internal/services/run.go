@@ -50,6 +50,7 @@ func (s *Set) Run(ctx context.Context) {
 		{"login services", s.Registry.Logins.Run},
 		{"revocation lists", s.Registry.Authorities.KeepLists},
 		{"revocation lists", s.Registry.Authorities.KeepStatuses},
+		{"sign-in providers", s.watchProviders},
 		{"locks", s.Registry.Locks.EndLocks},
 		{"alerts", s.Alerts.WatchCertificates},
 		{"alerts", s.Alerts.WatchMemberships},
@@ -108,6 +109,13 @@ func (s *Set) Flush(ctx context.Context) {
 		})
 	}
 	writing.Wait()
+}
+
+// watchProviders checks members with their sign-in providers until ctx ends.
+func (s *Set) watchProviders(ctx context.Context) {
+	if s.signIn != nil {
+		s.Registry.People.WatchProviders(ctx, s.signIn, s.Alerts.ProviderChecked)
+	}
 }
 
 // resolveAlerts resolves the alerts about routes, queues and histories that have recovered, until ctx ends.

@@ -21,6 +21,7 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/hub"
 	"github.com/keepmq/keepmq/internal/iam/branding"
 	"github.com/keepmq/keepmq/internal/iam/mailqueue"
+	"github.com/keepmq/keepmq/internal/iam/oidc"
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/incident"
 	"github.com/keepmq/keepmq/internal/incident/accesslog"
@@ -129,6 +130,7 @@ type Set struct {
 	limitLog *quota.Log
 	url      func() string
 	log      *slog.Logger
+	signIn   *oidc.Client
 }
 
 // Config has the inputs of New.
@@ -143,6 +145,7 @@ type Config struct {
 	Limits    quota.Limits    // the configured limits
 	LimitLog  *quota.Log      // records which client has reached which limit
 	Webhooks  *webhook.Client // sends alerts over HTTPS
+	SignIn    *oidc.Client    // checks members with their sign-in providers; nil: they are not checked
 	Operators []string        // e-mail addresses that get the alerts of all organisations
 	URL       func() string   // where people reach the server
 }

@@ -22,7 +22,7 @@ const (
 	KindBridge = "bridge"
 )
 
-// A Belonging is something that runs on a member's rights, or an API key whose token the member was shown.
+// A Belonging is something that runs on a member's rights, or something else whose token the member was shown.
 type Belonging struct {
 	Kind, ID string
 	Name     string // for people; may be empty
@@ -32,10 +32,12 @@ type Belonging struct {
 	SeenBy string // with Seen: which member
 	// Unsure is set only with Seen. It means that it is no longer known who was shown the token.
 	Unsure bool
-	Secret bool   // it has a token or an address that the member may know
-	Idle   bool   // somebody has disabled or paused it
-	Ends   string // why it cannot be handed over, or ""
-	Note   string // what else to know before deciding
+	Secret bool // it has a token or an address that the member may know
+	// InDevices is set only with Seen. Its secret is installed in devices, which stay out until somebody gives them another.
+	InDevices bool
+	Idle      bool   // somebody has disabled or paused it
+	Ends      string // why it cannot be handed over, or ""
+	Note      string // what else to know before deciding
 
 	// Uses are the permissions that affect what it does. Needs are the permissions without which it cannot work at all.
 	Uses, Needs rbac.Set
@@ -92,6 +94,7 @@ type Handler struct {
 	// Lasting says that its belongings are meant to keep running, so that it is worth a warning when they stop.
 	Lasting bool
 
+	// List is nil if nobody owns its belongings.
 	List func(ctx context.Context, tx *store.Tx, org auth.OrgID, owners Owners) ([]Belonging, error)
 	// ListSeen is optional. It lists the belongings of others whose secret was shown to one of owners.
 	ListSeen func(ctx context.Context, tx *store.Tx, org auth.OrgID, person string, owners Owners) ([]Belonging, error)
@@ -104,7 +107,8 @@ type Handler struct {
 	Orphan Step
 	// HandOver gives a belonging another owner. It is nil for API keys, and if none can be handed over.
 	HandOver func(ctx context.Context, tx *store.Tx, b Belonging, to iam.StoredActor, e *iam.Effect) error
-	// Renew replaces the secret of a belonging that has one, and returns the new token or address.
+	// Renew replaces the secret of a belonging that has one, and returns the new token or address, unless nobody gets one.
+	// It is nil if the secret can only end with its belonging.
 	Renew func(ctx context.Context, tx *store.Tx, b Belonging, e *iam.Effect) (secret.String, error)
 }
 
@@ -129,15 +133,17 @@ func (r *Guard) BelongingsOf(ctx context.Context, tx *store.Tx, org auth.OrgID, 
 	}
 	var owned, seen []Belonging
 	for _, handler := range r.handlers {
-		some, err := handler.List(ctx, tx, org, owners)
-		if err != nil {
-			return nil, err
+		if handler.List != nil {
+			some, err := handler.List(ctx, tx, org, owners)
+			if err != nil {
+				return nil, err
+			}
+			owned = append(owned, handler.claim(some)...)
 		}
-		owned = append(owned, handler.claim(some)...)
 		if handler.ListSeen == nil {
 			continue
 		}
-		some, err = handler.ListSeen(ctx, tx, org, people[0], owners)
+		some, err := handler.ListSeen(ctx, tx, org, people[0], owners)
 		if err != nil {
 			return nil, err
 		}
@@ -208,6 +214,12 @@ func (h *Handler) claim(all []Belonging) []Belonging {
 		all[i].Handler = h
 	}
 	return all
+}
+
+// OwnersOf returns a member, and the API keys that descend from them.
+func OwnersOf(ctx context.Context, tx *store.Tx, org auth.OrgID, person string) (Owners, error) {
+	owners, _, err := readOwners(ctx, tx, org, People(person))
+	return owners, err
 }
 
 // readOwners also returns, by key, how many steps each API key is from its member.

@@ -293,10 +293,10 @@ func IsAbout(logged string, who auth.Principal) bool {
 	return p.ID == who.ID && (p.Kind == who.Kind || p.Kind == auth.Gateway && who.Kind == auth.Device)
 }
 
-// ComesFrom keeps what a provider gave to sessions that came from it, and those
-// to its organisation.
+// ComesFrom keeps what a provider gave to sessions that came from one of the organisation's providers,
+// and those sessions to that organisation.
 func ComesFrom(a iam.Actor, org auth.OrgID, m Membership) Membership {
-	if a.Within != "" && a.Within != org || m.provider != "" && m.provider != a.Provider {
+	if a.Within != "" && a.Within != org || m.provider != "" && a.Provider == "" {
 		return Membership{}
 	}
 	return m

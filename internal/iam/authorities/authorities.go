@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -45,9 +46,10 @@ type ClientAuthority struct {
 	Made      int64    // how many there were
 	Created   time.Time
 
-	Identity      ca.Identity // where its certificates name their holder; empty at creation: Watson's way
-	RegisterUsers bool        // it registers unknown names as MQTT users, within Most
-	revoked       string      // the serials of an uploaded revocation list, each followed by a space
+	Identity      ca.Identity    // where its certificates name their holder; empty at creation: Watson's way
+	RegisterUsers bool           // it registers unknown names as MQTT users, within Most
+	revoked       string         // the serials of an uploaded revocation list, each followed by a space
+	listVersion   ca.ListVersion // of that list
 
 	// RevokedByIssuer says that the uploaded list of a CA above it revokes it. It is derived, and not stored.
 	RevokedByIssuer bool
@@ -56,23 +58,44 @@ type ClientAuthority struct {
 // Revoked returns how many certificates its uploaded revocation list has.
 func (x ClientAuthority) Revoked() int { return strings.Count(x.revoked, " ") }
 
-// SetRevocationList replaces the uploaded revocation list by the one in file; an empty
-// file removes it. It changes only x.
+// SetRevocationList takes the uploaded revocation list in file; an empty file removes the list. It changes only x.
+//
+// Only a list that is known to be newer replaces the present one, and so can admit a certificate again. An older list is
+// refused. Any other adds to the present one.
 func (x *ClientAuthority) SetRevocationList(file []byte) error {
 	if len(file) == 0 {
-		x.revoked = ""
+		x.revoked, x.listVersion = "", ca.ListVersion{}
 		return nil
 	}
-	serials, err := ca.RevokedIn(file, x.Certificate)
+	list, err := ca.RevokedIn(file, x.Certificate)
 	if err != nil {
 		return err
 	}
+	order := list.Version.Compare(x.listVersion)
+	if order < 0 {
+		return errs.E(errs.Conflict, "crl: this list (%s) is older than the present one (%s); upload the CA's newest list. "+
+			"If the CA has restarted its numbers, remove the present list first", list.Version, x.listVersion)
+	}
+	if order > 0 && x.listVersion.IsKnown() && !list.IsDelta {
+		x.revoked = ""
+	}
 	var b strings.Builder
-	for _, serial := range serials {
+	for _, serial := range list.Serials {
 		fmt.Fprintf(&b, "%032x ", serial)
 	}
-	x.revoked = b.String()
+	x.addRevoked(b.String())
+	x.listVersion = list.Version
 	return nil
+}
+
+// addRevoked adds serial numbers, each followed by a space, to the uploaded revocation list.
+func (x *ClientAuthority) addRevoked(more string) {
+	if more == "" || more == x.revoked {
+		return
+	}
+	serials := strings.Fields(x.revoked + more)
+	slices.Sort(serials)
+	x.revoked = strings.Join(slices.Compact(serials), " ") + " "
 }
 
 // revokes reports whether a serial is on the uploaded revocation list.
@@ -81,18 +104,19 @@ func (x *ClientAuthority) revokes(serial string) bool {
 }
 
 const authorityColumns = `org, id, name, certificate, code, proved_at, active, unchecked, types, most, made, created_at,
-	name_source, register_users, revoked`
+	name_source, register_users, revoked, list_version`
 
 // ScanRow reads the value from a database row.
 func (x *ClientAuthority) ScanRow(row store.Scanner) error {
 	var der []byte
-	var types string
+	var types, listVersion string
 	err := row.Scan(&x.Org, &x.ID, &x.Name, &der, &x.Code, store.Time(&x.Proved),
 		&x.Active, &x.Unchecked, &types, &x.Most, &x.Made, store.UnixTime(&x.Created),
-		&x.Identity, &x.RegisterUsers, &x.revoked)
+		&x.Identity, &x.RegisterUsers, &x.revoked, &listVersion)
 	if err != nil {
 		return err
 	}
+	x.listVersion = ca.ParseListVersion(listVersion)
 	if err := json.Unmarshal([]byte(types), &x.Types); err != nil {
 		return fmt.Errorf("decode types: %w", err)
 	}
@@ -150,7 +174,7 @@ func (x *ClientAuthority) checkProfile(ctx context.Context, tx *store.Tx) error 
 func (x *ClientAuthority) detail() map[string]any {
 	return map[string]any{"name": x.Name, "subject": iam.Clip(x.Certificate.Subject.String()), "key": ca.KeyIDOf(x.Certificate), "active": x.Active,
 		"unchecked": x.Unchecked, "types": x.Types, "most": x.Most,
-		"identity": string(x.Identity), "register_users": x.RegisterUsers, "revoked": x.Revoked()}
+		"identity": string(x.Identity), "register_users": x.RegisterUsers, "revoked": x.Revoked(), "list": x.listVersion.String()}
 }
 
 func textHash(b []byte) string {
@@ -305,12 +329,8 @@ func (r *Service) UpdateAuthority(ctx context.Context, a iam.Actor, org auth.Org
 		set(&x.Identity, c.Identity)
 		set(&x.RegisterUsers, c.RegisterUsers)
 		if c.RevocationList != nil {
-			earlier := x.revoked
 			if err := x.SetRevocationList(*c.RevocationList); err != nil {
 				return err
-			}
-			if len(*c.RevocationList) > 0 {
-				warnOfReadmitted(ctx, tx, x, earlier)
 			}
 		}
 		if c != (AuthorityChange{Name: c.Name, RevocationList: c.RevocationList}) { // it changes who is admitted, and not for twins

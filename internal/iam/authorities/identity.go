@@ -196,6 +196,9 @@ func (r *Service) provisionUser(ctx context.Context, cl records.Claim, by *Clien
 	actor := iam.Actor{Principal: p, Address: iam.AddressText(cl.Address)}
 	err := r.core.Change(iam.ForOrg(ctx, p.Org), actor, func(tx *store.Tx) (iam.Effect, error) {
 		e := iam.Effect{Org: p.Org, Action: "user.provision", Target: p.ID, Authorities: true, Detail: map[string]any{"authority": by.ID}}
+		if err := r.checkNoLoginClient(ctx, tx, p.Org, p.ID); err != nil {
+			return e, err
+		}
 		if err := users.InsertCertified(ctx, r.users, tx, p, &e); err != nil {
 			return e, err
 		}
@@ -205,6 +208,32 @@ func (r *Service) provisionUser(ctx context.Context, cl records.Claim, by *Clien
 		return nil // the same user came twice at once
 	}
 	return err
+}
+
+// checkNoLoginClient refuses to register a certificate's holder under a name with which a client of the login service signs in.
+// That client would be shut out, which only the organisation may decide.
+func (r *Service) checkNoLoginClient(ctx context.Context, tx *store.Tx, org auth.OrgID, names ...string) error {
+	for _, name := range names {
+		open, err := records.OpenToLoginService(ctx, tx, org, name)
+		if err != nil {
+			return err
+		}
+		if !open {
+			continue
+		}
+		if err := r.users.StorePendingLogin(ctx, tx, org, name); err != nil {
+			return err
+		}
+		isTaken, err := records.IsLoginClient(ctx, tx, org, name)
+		if err != nil {
+			return err
+		}
+		if isTaken {
+			return errs.Wrap(errs.Unauthenticated, refusals.ErrNobody, "the certificate names "+safetext.Quote(name)+
+				", which is a client of the login service; to give the name to the certificate, create that user or device yourself")
+		}
+	}
+	return nil
 }
 
 // countRegistered counts one more registration by an authority, or refuses it at the limit.

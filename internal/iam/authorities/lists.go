@@ -154,6 +154,7 @@ func (l *lists) enter(key listKey, x *revocationList) (_ *revocationList, first 
 // A parsedList is what is kept of a revocation list.
 type parsedList struct {
 	der     []byte
+	version ca.ListVersion
 	ends    time.Time
 	serials map[string]struct{}
 }
@@ -176,7 +177,8 @@ func (l *lists) read(ctx context.Context, file []byte, x *revocationList, now ti
 	for _, e := range list.RevokedCertificateEntries {
 		serials[fmt.Sprintf("%032x", e.SerialNumber)] = struct{}{}
 	}
-	return parsedList{der: list.Raw, ends: list.NextUpdate, serials: serials}, nil
+	version := ca.ListVersion{Number: list.Number, Issued: list.ThisUpdate}
+	return parsedList{der: list.Raw, version: version, ends: list.NextUpdate, serials: serials}, nil
 }
 
 // take takes over what a list says, and reports whether more is revoked than was
@@ -265,9 +267,13 @@ func (r *Service) fetchList(ctx context.Context, key listKey, x *revocationList)
 		if _, err := readAuthority(ctx, tx, key.org, key.authority); err != nil {
 			return err
 		}
-		const q = `INSERT INTO client_list (org, authority, id, url, list, fetched_at, ends_at) VALUES ($1, $2, $3, $4, $5, $6, $7)
-			ON CONFLICT (org, authority, id) DO UPDATE SET list = excluded.list, fetched_at = excluded.fetched_at, ends_at = excluded.ends_at`
-		_, err := tx.ExecContext(ctx, q, key.org, key.authority, key.id, x.url, list.der, now.UnixMicro(), list.ends.UnixMicro())
+		if err := list.checkNotOlder(ctx, tx, key, now); err != nil {
+			return err
+		}
+		const q = `INSERT INTO client_list (org, authority, id, url, list, fetched_at, ends_at, list_version) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)
+			ON CONFLICT (org, authority, id) DO UPDATE SET list = excluded.list, fetched_at = excluded.fetched_at, ends_at = excluded.ends_at,
+				list_version = excluded.list_version`
+		err := store.Exec(ctx, tx, q, key.org, key.authority, key.id, x.url, list.der, now.UnixMicro(), list.ends.UnixMicro(), list.version.String())
 		return errs.While("store revocation list", err)
 	})
 	if err != nil {
@@ -277,6 +283,27 @@ func (r *Service) fetchList(ctx context.Context, key listKey, x *revocationList)
 	defer r.lists.mu.Unlock()
 	x.next = now.Add(min(ListsFor, list.ends.Sub(now)/2))
 	return x.take(list), nil
+}
+
+// checkNotOlder refuses a fetched list that is older than the stored one, as from a stale cache or a replay. A CA that has
+// restarted its numbers is followed again once the stored list has ended.
+func (list parsedList) checkNotOlder(ctx context.Context, tx *store.Tx, key listKey, now time.Time) error {
+	var text string
+	var ends time.Time
+	const q = `SELECT list_version, ends_at FROM client_list WHERE org = $1 AND authority = $2 AND id = $3`
+	err := tx.QueryRowContext(ctx, q, key.org, key.authority, key.id).Scan(&text, store.UnixTime(&ends))
+	if errors.Is(err, sql.ErrNoRows) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("read revocation list: %w", err)
+	}
+	stored := ca.ParseListVersion(text)
+	hasRestarted := !now.Before(ends) && list.version.Issued.After(stored.Issued)
+	if list.version.Compare(stored) < 0 && !hasRestarted {
+		return errs.E(errs.Conflict, "the list at this address (%s) is older than the one fetched before (%s)", list.version, stored)
+	}
+	return nil
 }
 
 // KeepLists fetches revocation lists again in time, until ctx ends. Who is on a new

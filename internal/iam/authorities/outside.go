@@ -186,6 +186,9 @@ func Provision(ctx context.Context, r *Service, cl records.Claim, by *ClientAuth
 	}
 	d := records.Device{Org: cl.Principal.Org, Type: typ, ID: id, Maker: cl.Principal}
 	err = r.core.Change(iam.ForOrg(ctx, d.Org), iam.Actor{Principal: cl.Principal, Address: iam.AddressText(cl.Address)}, func(tx *store.Tx) (iam.Effect, error) {
+		if err := r.checkNoLoginClient(ctx, tx, d.Org, id, cl.Principal.ID); err != nil {
+			return iam.Effect{}, err
+		}
 		made, err := devices.Insert(ctx, r.devices, tx, d, f)
 		e := iam.Effect{Org: d.Org, Action: "device.provision", Target: typ + ":" + id, Authorities: true,
 			Detail: map[string]any{"class": made.Class, "authority": by.ID}}

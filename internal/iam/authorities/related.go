@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
@@ -66,12 +65,13 @@ func (x *ClientAuthority) label() string {
 // mergeLists adds to the uploaded list of x what its twins among all have on theirs.
 func (x *ClientAuthority) mergeLists(all []ClientAuthority) {
 	for _, other := range all {
-		if !x.isTwinOf(other) || other.revoked == "" || other.revoked == x.revoked {
+		if !x.isTwinOf(other) {
 			continue
 		}
-		serials := strings.Fields(x.revoked + other.revoked)
-		slices.Sort(serials)
-		x.revoked = strings.Join(slices.Compact(serials), " ") + " "
+		x.addRevoked(other.revoked)
+		if other.listVersion.Compare(x.listVersion) > 0 {
+			x.listVersion = other.listVersion
+		}
 	}
 }
 
@@ -123,25 +123,12 @@ func (r *Service) warnOfIntermediates(ctx context.Context, tx *store.Tx, x *Clie
 	return nil
 }
 
-// shareList stores the uploaded list of x with its twins.
+// shareList stores the uploaded list of x, and its version, with x and its twins.
 func shareList(ctx context.Context, tx *store.Tx, x *ClientAuthority) error {
-	const q = `UPDATE client_authority SET revoked = $4 WHERE org = $1 AND subject = $2 AND key_hash = $3 AND revoked <> $4`
-	err := store.Exec(ctx, tx, q, x.Org, textHash(x.Certificate.RawSubject), textHash(x.Certificate.RawSubjectPublicKeyInfo), x.revoked)
-	return errs.While("share revocation list", err)
-}
-
-// warnOfReadmitted warns if the uploaded list of x lacks certificates that an earlier list had, as an outdated file does.
-func warnOfReadmitted(ctx context.Context, tx *store.Tx, x *ClientAuthority, earlier string) {
-	missing := map[string]bool{}
-	for serial := range strings.FieldsSeq(earlier) {
-		missing[serial] = true
-	}
-	for serial := range strings.FieldsSeq(x.revoked) {
-		delete(missing, serial)
-	}
-	if len(missing) > 0 {
-		iam.Warn(ctx, tx, "certificates that only the previous list had (%d) are no longer revoked by it; check that this is the CA's newest list", len(missing))
-	}
+	const q = `UPDATE client_authority SET revoked = $4, list_version = $5
+		WHERE org = $1 AND subject = $2 AND key_hash = $3 AND (revoked <> $4 OR list_version <> $5)`
+	subject, key := textHash(x.Certificate.RawSubject), textHash(x.Certificate.RawSubjectPublicKeyInfo)
+	return errs.While("share revocation list", store.Exec(ctx, tx, q, x.Org, subject, key, x.revoked, x.listVersion.String()))
 }
 
 // warnOfTwins names the twins of x that admit its clients.

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -97,8 +98,9 @@ func TestRenewedAuthoritySharesTheList(t *testing.T) {
 	f.Revoke(second)
 	p.warns("", p.updating(next, presentList(f)))
 	p.admits(second, false)
-	p.warns("(1) are no longer revoked", p.updating(next, outdated))
-	p.admits(second, true)
+	iamtest.WantCode(t, p.updating(next, outdated)(t.Context()), errs.Conflict)
+	iamtest.WantCode(t, p.updating(old, outdated)(t.Context()), errs.Conflict)
+	p.admits(second, false)
 
 	// An earlier release stored a list with one twin only.
 	for _, x := range []authorities.ClientAuthority{next, old} {

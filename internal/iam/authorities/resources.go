@@ -21,7 +21,7 @@ var Resources = []resource.Resource{{
 		{Kind: "authority", Actions: "authority.create authority.prove authority.vouch", Containment: resource.Stop},
 	},
 	Decisions: []decision.Rule{
-		{Table: "client_authority", Key: "id", Follow: "revoked types most name_source", Restrict: "!active !register_users",
+		{Table: "client_authority", Key: "id", Follow: "revoked list_version types most name_source", Restrict: "!active !register_users",
 			Deleted: decision.Disable, Noun: "certificate authority", Label: "name"},
 		{Table: "client_status", Key: "authority serial", Follow: "revoked ends_at cert_ends", Until: "cert_ends", Add: true, When: "ROW.revoked",
 			Deleted: decision.Forget, Parents: []decision.Parent{{Table: "client_authority", Key: "id", Columns: "authority"}}},

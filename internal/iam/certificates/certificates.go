@@ -193,21 +193,14 @@ func checkStillEnrolling(ctx context.Context, tx *store.Tx, p auth.Principal, cs
 	return nil
 }
 
-// CountValid returns how many unexpired certificates KeepMQ has issued to a device and not revoked.
-func CountValid(ctx context.Context, r *Service, tx *store.Tx, p auth.Principal) (int, error) {
+func (r *Service) roomForCertificate(ctx context.Context, tx *store.Tx, p auth.Principal) error {
 	typ, id := p.TypeAndID()
 	const q = `SELECT COUNT(*) FROM device_certificate WHERE org = $1 AND type = $2 AND device = $3 AND not_after > $4`
 	n, err := store.Value[int](ctx, tx, q, p.Org, typ, id, r.core.Now().UnixMicro())
-	return n, errs.While("count certificates", err)
-}
-
-func (r *Service) roomForCertificate(ctx context.Context, tx *store.Tx, p auth.Principal) error {
-	n, err := CountValid(ctx, r, tx, p)
 	if err != nil {
-		return err
+		return fmt.Errorf("count certificates: %w", err)
 	}
 	if n >= MaxCertificates {
-		_, id := p.TypeAndID()
 		return errs.E(errs.Exhausted, "device %q has %d certificates; wait until one expires, or revoke one", id, n)
 	}
 	return nil

@@ -143,7 +143,7 @@ func (r *Service) next(ctx context.Context, p auth.Principal, serial, own, wante
 
 // NotePresented notes that p has presented a certificate with the key own, and refuses if
 // another key of its generation was presented before. It writes once for each
-// certificate.
+// certificate. The first use of an enrolment ends the earlier ones.
 func NotePresented(ctx context.Context, r *Service, p auth.Principal, serial, own string) error {
 	var at Descent
 	var used bool
@@ -154,6 +154,9 @@ func NotePresented(ctx context.Context, r *Service, p auth.Principal, serial, ow
 		return err
 	})
 	if err != nil || used {
+		return err
+	}
+	if err := r.endEarlierEnrolments(ctx, p, serial, at); err != nil { // before the use is noted, so that a failure is retried
 		return err
 	}
 	err = r.core.DB.Update(ctx, func(tx *store.Tx) (err error) {
@@ -175,6 +178,52 @@ func NotePresented(ctx context.Context, r *Service, p auth.Principal, serial, ow
 		return err
 	}
 	return r.alone(ctx, p, at, line, own, own)
+}
+
+// endEarlierEnrolments revokes the certificates of the hardware that p's certificate with that serial number replaces.
+// Only the first certificate of an enrolment does that, and only to enrolments that had a certificate before it. So the old
+// hardware works until the new one is switched on, and its renewals meanwhile do not end the new one.
+func (r *Service) endEarlierEnrolments(ctx context.Context, p auth.Principal, serial string, at Descent) error {
+	if at.Generation != 1 {
+		return nil
+	}
+	typ, id := p.TypeAndID()
+	const q = `SELECT serial FROM device_certificate WHERE org = $1 AND type = $2 AND device = $3 AND line <> $4 AND line IN (
+		SELECT line FROM device_certificate WHERE org = $1 AND type = $2 AND device = $3
+			AND issued_at <= (SELECT issued_at FROM device_certificate WHERE serial = $5)) ORDER BY serial`
+	earlier, err := store.Column[string](ctx, r.core.DB, q, p.Org, typ, id, at.Line, serial)
+	if err != nil || len(earlier) == 0 {
+		return errs.While("list earlier certificates", err)
+	}
+	return r.core.LogAhead(ctx, iam.Effect{Renew: []auth.Principal{p}}, func() error {
+		for _, old := range earlier { // the authority comes before our own rows, as in Revoke
+			if err := devices.Revoke(ctx, r.devices, old, devices.ReasonSuperseded); err != nil {
+				return err
+			}
+		}
+		return r.forgetReplaced(ctx, p, serial, earlier)
+	})
+}
+
+// forgetReplaced deletes the revoked certificates of p that its certificate with that serial number replaces.
+func (r *Service) forgetReplaced(ctx context.Context, p auth.Principal, serial string, earlier []string) error {
+	name := records.SplitName(p.ID)
+	return r.core.Change(ctx, iam.Actor{Principal: p}, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Org: p.Org, Action: "certificate.revoke", Target: p.ID, Affected: []auth.Principal{p},
+			Detail: map[string]any{"certificates": len(earlier), "reason": "superseded", "replaced_by": serial}}
+		for _, old := range earlier {
+			scope := ca.Scope{Org: p.Org, Type: name.Type, Device: name.ID, Serial: old}
+			if err := records.EndBindings(ctx, tx, scope); err != nil {
+				return e, err
+			}
+			if err := deleteIssued(ctx, tx, scope); err != nil {
+				return e, err
+			}
+		}
+		widened, err := records.PruneLimitedCredentials(ctx, tx, p.Org, name, r.core.Now())
+		e.Affected = append(e.Affected, widened...)
+		return e, err
+	})
 }
 
 var errCloned = errs.E(errs.Denied, "locked: two keys were used in one generation of this device's certificates, so that one is a copy; its owner decides which may stay")
@@ -239,7 +288,7 @@ func (r *Service) noteSuperseded(ctx context.Context, p auth.Principal, serial s
 }
 
 // noteOtherEnrolment tells the owner if a certificate comes for renewal although a key of another enrolment has come into use
-// since it was first presented. Then the device was enrolled on a second computer, and the first one still works.
+// since it was first presented. Releases before 0.20 left the earlier enrolment valid, so both computers may be at work.
 // Nobody is refused, because only the owner knows which of them is the device.
 func (r *Service) noteOtherEnrolment(ctx context.Context, p auth.Principal, serial string) error {
 	const q = `SELECT EXISTS (SELECT 1 FROM device_certificate c

@@ -11,7 +11,9 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -23,6 +25,36 @@ import (
 //
 // Some devices cannot change their key, and a suspicion can be wrong. The owner lifts the block by repeating the revocation with
 // the reason unspecified. No other reason does that, because replacing a device or handing it over revokes as superseded.
+
+// stolenHolder returns the device or MQTT user that v declares stolen: v names it as a whole, for key-compromise.
+// A revocation that names one certificate says nothing about the holder's other secrets, which may be on other hardware.
+func (v Revocation) stolenHolder(ctx context.Context, tx *store.Tx) (holder auth.Principal, isStolen bool, err error) {
+	if v.Reason != "key-compromise" || v.Device+v.User == "" || v.Serial+v.Authority != "" {
+		return holder, false, nil
+	}
+	if v.User != "" {
+		holder = auth.Principal{Org: v.Org, Kind: auth.User, ID: v.User}
+		_, err = records.ReadUser(ctx, tx, v.Org, v.User)
+	} else {
+		var d records.Device
+		d, err = records.ReadDevice(ctx, tx, v.Org, v.Type, v.Device)
+		holder = d.Principal()
+	}
+	if err != nil && errs.CodeOf(err) == errs.NotFound { // it was deleted, and its tokens with it
+		return holder, false, nil
+	}
+	return holder, err == nil, err
+}
+
+// endStolenTokens ends the tokens of the holder that v declares stolen, if there is one. Whoever has its key has those too.
+func (r *Service) endStolenTokens(ctx context.Context, tx *store.Tx, v Revocation, e *iam.Effect) error {
+	holder, isStolen, err := v.stolenHolder(ctx, tx)
+	if err != nil || !isStolen {
+		return err
+	}
+	e.Affected = append(e.Affected, holder)
+	return credentials.EndTokens(ctx, r.credentials, tx, holder, e)
+}
 
 // CheckKeyNotLeaked refuses a key, named as KeyOf does, that org has blocked.
 func CheckKeyNotLeaked(ctx context.Context, from store.Viewer, org auth.OrgID, key string) error {

@@ -44,7 +44,7 @@ func TestDeviceThatIsRevokedWhileOffStaysOut(t *testing.T) {
 			} else {
 				scope := map[string]ca.Scope{"organisation": {Org: p.org}, "device": {Org: p.org, Type: "t", Device: "d"}}[by]
 				hit, err := p.Certificates.Revoke(t.Context(), p.Admin, certificates.Revocation{Scope: scope, Reason: "key-compromise"})
-				if err != nil || hit != (certificates.Hit{Certificates: 1, Devices: 1}) {
+				if err != nil || hit != (certificates.Hit{Certificates: 1, Devices: 1, Tokens: by == "device"}) {
 					t.Errorf("%+v, %v", hit, err)
 				}
 			}

@@ -47,6 +47,7 @@ type Hit struct {
 	Certificates int64
 	Devices      int64 // or MQTT users
 	Outside      int64 // those of Certificates that KeepMQ did not issue
+	Tokens       bool  // the tokens of the device or user end too
 }
 
 // ReasonOf returns the number of a reason.
@@ -167,7 +168,7 @@ func (r *Service) Fallen(ctx context.Context, orgs []ca.OrgFall) error {
 }
 
 // Revoke revokes certificates. They are refused from now on, and connections made
-// with them end.
+// with them end. A stolen device or user loses its tokens too.
 func (r *Service) Revoke(ctx context.Context, a iam.Actor, v Revocation) (Hit, error) {
 	ctx, affected, err := r.mayRevoke(ctx, a, &v)
 	if err != nil {
@@ -210,8 +211,14 @@ func (r *Service) Revoke(ctx context.Context, a iam.Actor, v Revocation) (Hit, e
 			}
 			e.Renew = append(holders, affected...)
 		}
+		if err := r.endStolenTokens(ctx, tx, v, &e); err != nil {
+			return e, err
+		}
 		hit := plan.total()
 		e.Detail = map[string]any{"certificates": hit.Certificates, "devices": hit.Devices, "reason": v.Reason}
+		if hit.Tokens {
+			e.Detail["tokens_ended"] = true
+		}
 		if v.Key != "" {
 			e.Detail["key"] = v.Key
 		}
@@ -228,7 +235,7 @@ func (r *Service) Revoke(ctx context.Context, a iam.Actor, v Revocation) (Hit, e
 			return e, err
 		}
 		widened, err := records.PruneLimitedCredentials(ctx, tx, v.Org, records.DeviceName{Type: v.Type, ID: v.Device}, r.core.Now())
-		e.Affected = widened
+		e.Affected = append(e.Affected, widened...)
 		return e, err
 	})
 	if err == nil && v.Key != "" && !plan.asksIssuer && !plan.sparesOurs {
@@ -277,6 +284,7 @@ func countExpired(ctx context.Context, tx *store.Tx, s ca.Scope, now time.Time) 
 type revocationPlan struct {
 	asksIssuer      bool
 	sparesOurs      bool // a certificate of ours has the serial number, but another key
+	endsTokens      bool
 	issued, outside Hit
 	expired         int64 // devices whose newest certificate has expired, but might still be renewed
 }
@@ -286,6 +294,7 @@ func (p *revocationPlan) total() Hit {
 		Certificates: p.issued.Certificates + p.expired + p.outside.Certificates,
 		Devices:      p.issued.Devices + p.expired + p.outside.Devices,
 		Outside:      p.outside.Certificates,
+		Tokens:       p.endsTokens,
 	}
 }
 
@@ -333,6 +342,10 @@ func (r *Service) planRevocation(ctx context.Context, v Revocation) (p revocatio
 			if err != nil {
 				return err
 			}
+		}
+		_, p.endsTokens, err = v.stolenHolder(ctx, tx)
+		if err != nil {
+			return err
 		}
 		return p.countOutside(ctx, tx, v)
 	})

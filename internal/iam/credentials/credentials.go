@@ -165,9 +165,11 @@ func ReplaceToken(ctx context.Context, r *Service, tx *store.Tx, owner auth.Prin
 	if err != nil {
 		return err
 	}
-	f.Scram, err = r.tokens.KeepSalt(owner, was.scram, f)
-	if err != nil {
-		return err
+	if !x.discarded {
+		f.Scram, err = r.tokens.KeepSalt(owner, was.scram, f)
+		if err != nil {
+			return err
+		}
 	}
 	now := r.core.Now()
 	until := x.Expires
@@ -208,7 +210,7 @@ func ReplaceToken(ctx context.Context, r *Service, tx *store.Tx, owner auth.Prin
 	}
 	q = `UPDATE ` + table + ` SET ` + old + `, old_until = $4, token_hash = $5, scram = $6, token_version = token_version + 1, token_at = $7, token_until = $8 WHERE ` + where
 	_, err = tx.ExecContext(ctx, q, append(args, store.MicrosOrZero(oldUntil),
-		tokens.HashToken(r.core.Ring, owner, f.Token), f.Scram, now.UnixMicro(), store.MicrosOrZero(until))...)
+		tokens.HashToken(r.core.Ring, owner, f.Token), iam.OrNull(f.Scram), now.UnixMicro(), store.MicrosOrZero(until))...)
 	return errs.While("update token", err)
 }
 
@@ -227,9 +229,7 @@ func (r *Service) RetireToken(ctx context.Context, a iam.Actor, p auth.Principal
 			return errOneToken
 		}
 		e.Detail = map[string]any{"version": was.version - 1}
-		table, where, args := records.TokenRow(owner)
-		_, err = tx.ExecContext(ctx, `UPDATE `+table+` SET old_hash = NULL, old_scram = NULL, old_until = 0 WHERE `+where, args...)
-		return errs.While("update token", err)
+		return records.EndPreviousToken(ctx, tx, owner)
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
@@ -18,10 +19,6 @@ const currentVersion = `(SELECT d.token_version` + records.FromDevice + `)`
 // incident, and a device's enrolment tokens too. It keeps the hash of the current token
 // for RestoreToken.
 func (r *Service) WithdrawToken(ctx context.Context, a iam.Actor, p auth.Principal, incident string) error {
-	unknown, err := r.tokens.NewFresh(p) // nobody ever sees it
-	if err != nil {
-		return err
-	}
 	return ChangeToken(ctx, r, a, p, "revoke", true, func(tx *store.Tx, owner auth.Principal, e *iam.Effect) error {
 		table, where, args := records.TokenRow(owner)
 		imported := "NULL"
@@ -33,20 +30,26 @@ func (r *Service) WithdrawToken(ctx context.Context, a iam.Actor, p auth.Princip
 		if _, err := tx.ExecContext(ctx, q, append(args, incident)...); err != nil {
 			return fmt.Errorf("keep token: %w", err)
 		}
-		if table == "device" {
-			typ, id := owner.TypeAndID()
-			if err := records.EndEnrolments(ctx, tx, owner.Org, records.DeviceName{Type: typ, ID: id}); err != nil {
-				return err
-			}
-		}
 		if owner.Kind == auth.Gateway { // a limited token must come back with its limit
 			const q = `UPDATE gateway_credential SET incident = $4 WHERE org = $1 AND type = $2 AND device = $3 AND token_version = ` + currentVersion
 			if err := store.Exec(ctx, tx, q, append(args, incident)...); err != nil {
 				return fmt.Errorf("keep the groups of a token: %w", err)
 			}
 		}
-		return ReplaceToken(ctx, r, tx, owner, Rotation{discarded: true}, unknown, e)
+		return EndTokens(ctx, r, tx, owner, e)
 	})
+}
+
+// EndTokens ends every token with which a device, an API key or an MQTT user can get in: the present one, the previous one
+// during an overlap, and a device's enrolment tokens. Nobody gets a new one. The caller adds owner to e.Affected.
+func EndTokens(ctx context.Context, r *Service, tx *store.Tx, owner auth.Principal, e *iam.Effect) error {
+	if owner.Kind == auth.Device || owner.Kind == auth.Gateway {
+		if err := records.EndEnrolments(ctx, tx, owner.Org, records.SplitName(owner.ID)); err != nil {
+			return err
+		}
+	}
+	unknown := tokens.Fresh{Token: tokens.NewToken()}
+	return ReplaceToken(ctx, r, tx, owner, Rotation{discarded: true}, unknown, e)
 }
 
 // RestoreToken makes the token that WithdrawToken revoked valid again, in place of the current one.

@@ -209,6 +209,9 @@ func (r *Service) DeleteGroup(ctx context.Context, a iam.Actor, org auth.OrgID, 
 		return err
 	}
 	return r.changeGroup(ctx, a, org, id, "group.delete", func(tx *store.Tx, e *iam.Effect) error {
+		if err := records.CheckNoProviderGives(ctx, tx, org, id); err != nil {
+			return err
+		}
 		watch, err := r.access.WatchAllRights(ctx, tx, org)
 		if err != nil {
 			return err

@@ -62,7 +62,7 @@ func (r *Service) createEnrolment(ctx context.Context, a iam.Actor, org auth.Org
 	}
 	token := tokens.NewToken()
 	uid := tokens.NewUID()
-	err := devices.Issue(ctx, r.devices, a, org, name, "enrolment.create", uid, func(tx *store.Tx, d records.Device, e *iam.Effect) error {
+	err := devices.Issue(ctx, r.devices, a, org, name, "enrolment.create", uid, func(tx *store.Tx, _ records.Device, e *iam.Effect) error {
 		if ttl < MinEnrolment || ttl > MaxEnrolment {
 			return errs.E(errs.Invalid, "ttl must be between %v and %v, is %v", MinEnrolment, MaxEnrolment, ttl)
 		}
@@ -78,31 +78,17 @@ func (r *Service) createEnrolment(ctx context.Context, a iam.Actor, org auth.Org
 			if err := records.EndEnrolments(ctx, tx, org, name); err != nil {
 				return err
 			}
-		} else if err := r.warnOfCertificates(ctx, tx, d); err != nil {
-			return err
 		}
-		const q = `INSERT INTO enrolment (id, org, type, device, token_hash, created_at, expires_at)
-			VALUES ($1, $2, $3, $4, $5, $6, $7)`
-		_, err := tx.ExecContext(ctx, q, uid, org, name.Type, name.ID, tokens.FindHash(r.core.Ring, "enrolment", token), now.UnixMicro(), now.Add(ttl).UnixMicro())
+		const q = `INSERT INTO enrolment (id, org, type, device, token_hash, created_at, expires_at, maker_kind, maker)
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)`
+		err := store.Exec(ctx, tx, q, uid, org, name.Type, name.ID, tokens.FindHash(r.core.Ring, "enrolment", token),
+			now.UnixMicro(), now.Add(ttl).UnixMicro(), int64(a.Principal.Kind), a.Principal.ID)
 		return errs.While("insert enrolment", err)
 	})
 	if err != nil {
 		return secret.String{}, err
 	}
 	return token, nil
-}
-
-// warnOfCertificates tells whoever enrols a device again that this does not lock out its old hardware.
-func (r *Service) warnOfCertificates(ctx context.Context, tx *store.Tx, d records.Device) error {
-	valid, err := certificates.CountValid(ctx, r.certificates, tx, d.Principal())
-	if err != nil {
-		return err
-	}
-	if valid > 0 {
-		iam.Warn(ctx, tx, "the device's present certificates stay valid, and can be renewed. If this token is for new hardware, "+
-			"first run: keepmq cert revoke --device %s:%s --reason superseded", d.Type, d.ID)
-	}
-	return nil
 }
 
 // A voucher is what an enrolment token stands for: one device, or a batch of them.

@@ -15,7 +15,7 @@ var Resources = []resource.Resource{{
 	Name:    "enrolment",
 	Subject: "certificates",
 	Routes:  "org/enrolments org/devices/*/*/enrolments /enrol /.well-known/est",
-	Actions: "batch.end enrolment.use",
+	Actions: "batch.end enrolment.delete enrolment.use",
 	Opens: []resource.Opening{
 		{Kind: "device", Actions: "enrolment.create", Containment: resource.OwnSteps},
 		{Kind: "batch", Actions: "batch.create", Containment: resource.Stop},
@@ -23,6 +23,7 @@ var Resources = []resource.Resource{{
 	Decisions: []decision.Rule{
 		{Table: "enrolment", Key: "id", Follow: "key_hash", Restrict: "limited", Until: "expires_at"},
 		{Table: "enrolment_batch", Key: "id", Follow: "used ended_at", Until: "expires_at"},
+		{Table: "enrolment_batch_device", Key: "batch type device", Follow: "key_hash", Deleted: decision.Forget},
 	},
 	Tables: resource.Tables{Device: "enrolment", Org: "enrolment_batch enrolment_batch_device",
 		Large: map[string]string{"enrolment_batch_device": "batch, type, device"}},
@@ -31,7 +32,10 @@ var Resources = []resource.Resource{{
 		{Column: "enrolment_batch.types", To: "device type"},
 	},
 	DeviceRows: []resource.DeviceRows{{Table: "enrolment_batch_device", Erase: eraseBatchUse}},
-	PersonRows: []resource.PersonRows{{Table: "enrolment_batch", Where: resource.ActorIs("maker"), Export: "org"}},
+	PersonRows: []resource.PersonRows{
+		{Table: "enrolment", Where: resource.ActorIs("maker"), Export: "org"},
+		{Table: "enrolment_batch", Where: resource.ActorIs("maker"), Export: "org"},
+	},
 	Export: []resource.Part{
 		{Name: "enrolments", Path: "/enrolments"},
 		{Name: "enrolment-devices", Parent: "enrolments", Path: "/enrolments/{id}/devices?limit=1000", NoStep: true},

@@ -60,7 +60,9 @@ func TestRevocationEndsAUsedToken(t *testing.T) {
 				unused := w.NewEnrolment(t, org, "t", "a")
 
 				require.OK(t, x.revoke(org, cert))
-				if _, err := enrol(token, "a"); !errors.Is(err, certificates.ErrTokenRevoked) {
+				_, err := enrol(token, "a")
+				isDeleted := name == "device" && errs.CodeOf(err) == errs.Unauthenticated // with all tokens of a stolen device
+				if !errors.Is(err, certificates.ErrTokenRevoked) && !isDeleted {
 					t.Errorf("the revoked device enrols again: %v", err)
 				}
 				if _, err := enrol(batch, "b"); (err == nil) != x.sparesOthers {
@@ -68,7 +70,9 @@ func TestRevocationEndsAUsedToken(t *testing.T) {
 				}
 				require.Value(enrol(batch, "c"))
 				csrs["a"] = iamtest.NewCSR(t)
-				require.Value(enrol(unused, "a"))
+				if _, err := enrol(unused, "a"); (err != nil) != (name == "device") { // only that declares the device stolen
+					t.Errorf("an unused token: %v", err)
+				}
 			})
 		}
 	}

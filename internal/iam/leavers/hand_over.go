@@ -34,16 +34,14 @@ func (x *removal) handOver(ctx context.Context, it *item) error {
 	switch {
 	case it.choice.NewToken:
 		return x.renew(ctx, it)
+	case revives && it.Handler.Renew == nil:
+		it.Result = "" // it ends
 	case revives && it.IsKey():
 		it.advise("it had stopped, and is disabled so that the old token does not work again; replace that with keepmq app rotate, then enable it")
 		return x.do(ctx, it, disableKey)
 	case revives:
 		it.advise("it had stopped, and the old address does not work again")
 		return x.renew(ctx, it)
-	case it.IsKey():
-		it.advise("they know its token; replace that with keepmq app rotate " + it.ID)
-	default:
-		it.advise("they know its address, which still works; revoke the link if they must not see it")
 	}
 	return nil
 }
@@ -161,11 +159,13 @@ func (x *removal) newLimitKey(ctx context.Context, it *item, limits rbac.Rights)
 	})
 }
 
-// settleSeen leaves an API key with its owner, and replaces its token if that was chosen.
+// settleSeen leaves a belonging with its owner, and replaces its token if that was chosen.
 func (x *removal) settleSeen(ctx context.Context, it *item) error {
 	it.Result = Kept
 	if it.choice.Action != End && !it.choice.NewToken {
-		it.advise("they may know its token; replace that with keepmq app rotate " + it.ID)
+		if it.Unsure {
+			it.advise("they may know its token; replace that with keepmq app rotate " + it.ID)
+		}
 		return nil
 	}
 	return x.renew(ctx, it)
@@ -176,7 +176,10 @@ func (x *removal) renew(ctx context.Context, it *item) error {
 	if err := x.mayReceive(it.Handler.Write); err != nil {
 		return err
 	}
-	if it.Seen {
+	if it.Seen && !it.IsKey() && !rbac.AllowForAll(x.holder).Covers(it.Handler.Write) {
+		return errs.E(errs.Denied, "you need these permissions for all devices: %s", it.Handler.Write)
+	}
+	if it.Seen && it.IsKey() {
 		key, err := records.ReadApplication(ctx, x.tx, x.org, it.ID)
 		if err != nil {
 			return err
@@ -189,9 +192,12 @@ func (x *removal) renew(ctx context.Context, it *item) error {
 			return err
 		}
 	}
-	it.Renewed = true
 	return x.do(ctx, it, func(ctx context.Context, tx *store.Tx, b access.Belonging, e *iam.Effect) (err error) {
 		it.Token, err = b.Handler.Renew(ctx, tx, b, e)
+		it.Renewed = it.Token.Reveal() != ""
+		if !it.Renewed {
+			it.Result = Ended
+		}
 		return err
 	})
 }

@@ -37,7 +37,7 @@ func newFirm(t *testing.T) firm {
 }
 
 var (
-	handOver = leavers.Choices{Default: leavers.Choice{Action: leavers.HandOver}}
+	handOver = leavers.Choices{Default: leavers.Choice{Action: leavers.HandOver, KeepToken: true}}
 	renewAll = leavers.Choices{Default: leavers.Choice{Action: leavers.HandOver, NewToken: true}}
 	endAll   = leavers.Choices{Default: leavers.Choice{Action: leavers.End}}
 )
@@ -97,7 +97,7 @@ func wantText(t *testing.T, got string, parts ...string) {
 func TestKeyKeepsTheLimitsOfItsMaker(t *testing.T) {
 	f := newFirm(t)
 	f.limit("ann", "viewer")
-	wantText(t, f.remove(handOver)[f.Key.Key].Advice, "cut down", "keepmq app rotate")
+	wantText(t, f.remove(handOver)[f.Key.Key].Advice, "cut down")
 	f.wantSeen(f.Key.Key, f.Token, "d")
 	iamtest.WantCode(t, f.Access.May(t.Context(), f.Actor(), f.Org, rbac.CommandPublish, rbac.SomeDevices), errs.Denied)
 }

@@ -47,22 +47,39 @@ func (r *Service) invitations() *access.Handler {
 
 // batches handles the enrolment tokens for many devices. One that an API key has made can stay with that key.
 func (r *Service) batches() *access.Handler {
-	list := func(ctx context.Context, tx *store.Tx, org auth.OrgID, owners access.Owners) ([]access.Belonging, error) {
-		scan := func(b *access.Belonging, row store.Scanner) error {
-			b.Kind, b.Note = "enrolment", "they may know its token"
-			err := row.Scan(&b.ID, &b.Name, &b.Owner.Kind, &b.Owner.ID)
-			if b.Owner.Kind == auth.Person {
-				b.Ends, b.Note = "they know its token; create another. Enrolled devices stay", ""
-			}
-			return err
-		}
-		const q = `SELECT id, description, maker_kind, maker FROM enrolment_batch WHERE org = $1 AND ended_at = 0 AND expires_at > $2 ORDER BY id`
-		all, err := store.List(ctx, tx, scan, q, org, r.core.Now().UnixMicro())
-		return ownedBy(owners, all), errs.While("list enrolment tokens", err)
-	}
+	const q = `SELECT id, description, maker_kind, maker FROM enrolment_batch WHERE org = $1 AND ended_at = 0 AND expires_at > $2 ORDER BY id`
 	end := func(ctx context.Context, tx *store.Tx, b access.Belonging, e *iam.Effect) error {
 		e.Action, e.Target, e.Renew = "batch.end", b.ID, []auth.Principal{{Org: e.Org}}
 		return store.Exec(ctx, tx, `UPDATE enrolment_batch SET ended_at = $3 WHERE org = $1 AND id = $2`, e.Org, b.ID, r.core.Now().UnixMicro())
+	}
+	return r.enrolmentTokens(q, end)
+}
+
+// enrolments handles the unused enrolment tokens for one device.
+func (r *Service) enrolments() *access.Handler {
+	const q = `SELECT id, type || ':' || device, maker_kind, maker FROM enrolment WHERE org = $1 AND key_hash IS NULL AND expires_at > $2 ORDER BY id`
+	end := func(ctx context.Context, tx *store.Tx, b access.Belonging, e *iam.Effect) error {
+		e.Action, e.Target, e.Detail = "enrolment.delete", b.Name, map[string]any{"enrolment": b.ID}
+		return store.Exec(ctx, tx, `DELETE FROM enrolment WHERE org = $1 AND id = $2`, e.Org, b.ID)
+	}
+	return r.enrolmentTokens(q, end)
+}
+
+// enrolmentTokens handles the tokens that a query selects for an organisation and the present time.
+func (r *Service) enrolmentTokens(query string, end access.Step) *access.Handler {
+	list := func(ctx context.Context, tx *store.Tx, org auth.OrgID, owners access.Owners) ([]access.Belonging, error) {
+		scan := func(b *access.Belonging, row store.Scanner) error {
+			b.Kind = "enrolment"
+			err := row.Scan(&b.ID, &b.Name, &b.Owner.Kind, &b.Owner.ID)
+			if b.Owner.Kind == auth.Person {
+				b.Ends = "they know its token; create another. Enrolled devices stay"
+			} else {
+				b.Secret, b.Note = true, "they may know its token, which cannot be replaced, only ended"
+			}
+			return err
+		}
+		all, err := store.List(ctx, tx, scan, query, org, r.core.Now().UnixMicro())
+		return ownedBy(owners, all), errs.While("list enrolment tokens", err)
 	}
 	return &access.Handler{Read: rbac.Of(rbac.CredentialRead), List: list, End: end}
 }

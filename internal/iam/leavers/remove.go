@@ -2,7 +2,9 @@ package leavers
 
 import (
 	"context"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
@@ -15,11 +17,14 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// The actions of a Choice. For a key that the member has only seen, End replaces its token, and HandOver leaves it with its owner.
+// The actions of a Choice. For something whose token the member has only seen, End replaces its token, and HandOver leaves it with its owner.
 const (
 	HandOver = "hand_over"
 	End      = "end"
 )
+
+// Keep is the value of Choices.DeviceTokens that lets them go on working.
+const Keep = "keep"
 
 // The results in an Outcome.
 const (
@@ -31,8 +36,10 @@ const (
 
 // A Choice says what becomes of a belonging.
 type Choice struct {
-	Action   string
-	NewToken bool // replace its token or address, if it has one and stays
+	Action string
+	// A belonging that stays, and has a token or an address, needs one of these two.
+	NewToken  bool // replace it
+	KeepToken bool // let it go on working, although the member knows it
 }
 
 // Choices say what becomes of all belongings of a member.
@@ -41,7 +48,10 @@ type Choices struct {
 	// Default has no Action, every belonging that needs a choice must be in Items.
 	Default Choice
 	Items   map[string]Choice // by Belonging.Item
-	DryRun  bool
+	// DeviceTokens is End, Keep or "". It is the default for the secrets that are installed in devices. Ending those
+	// may shut a fleet out, so nothing else implies it.
+	DeviceTokens string
+	DryRun       bool
 }
 
 // An Outcome is what has become of a belonging.
@@ -120,6 +130,11 @@ func (x *removal) plan(ctx context.Context, all []access.Belonging, c Choices) e
 	for _, b := range visible {
 		isVisible[b.Item()] = true
 	}
+	for _, choice := range append(slices.Collect(maps.Values(c.Items)), c.Default) {
+		if choice.NewToken && choice.KeepToken {
+			return errs.E(errs.Invalid, "a token cannot be both replaced and kept; choose one")
+		}
+	}
 	for name, choice := range c.Items {
 		if !isVisible[name] {
 			return errs.E(errs.Invalid, "item %q is not among the member's belongings; look at their list again", iam.Clip(name))
@@ -131,6 +146,9 @@ func (x *removal) plan(ctx context.Context, all []access.Belonging, c Choices) e
 	if !slices.Contains([]string{"", HandOver, End}, c.Default.Action) {
 		return errs.E(errs.Invalid, "action must be hand_over or end")
 	}
+	if !slices.Contains([]string{"", End, Keep}, c.DeviceTokens) {
+		return errs.E(errs.Invalid, "device_tokens must be end or keep")
+	}
 	keys, standings := map[string]*item{}, map[string]records.Standing{}
 	for _, b := range all {
 		it := &item{Outcome: Outcome{Belonging: b}, hidden: !isVisible[b.Item()], parent: keys[b.Owner.ID]}
@@ -141,6 +159,7 @@ func (x *removal) plan(ctx context.Context, all []access.Belonging, c Choices) e
 		if err != nil {
 			return err
 		}
+		it.choice.KeepToken = it.choice.KeepToken || c.Default.KeepToken
 		if _, known := standings[b.Owner.ID]; !known && !b.Seen {
 			standings[b.Owner.ID], err = records.ReadStanding(ctx, x.tx, x.org, b.Owner, x.core.Now())
 			if err != nil {
@@ -150,7 +169,49 @@ func (x *removal) plan(ctx context.Context, all []access.Belonging, c Choices) e
 		it.before = standings[b.Owner.ID]
 		x.items = append(x.items, it)
 	}
-	return x.checkNewOwner(keys)
+	if err := x.checkNewOwner(keys); err != nil {
+		return err
+	}
+	return x.checkSecretsChosen()
+}
+
+// namedInRefusal is how many belongings a refusal names.
+const namedInRefusal = 10
+
+// checkSecretsChosen refuses a removal after which the member would know a secret that works, unless that was chosen.
+// Somebody who leaves voluntarily cannot choose for the organisation, and is not held back.
+func (x *removal) checkSecretsChosen() error {
+	var known, inDevices []string
+	hidden := 0
+	for _, it := range x.items {
+		stays := it.choice.Action == HandOver || it.Seen && it.choice.Action != End
+		switch {
+		case !it.Secret || !stays || it.choice.NewToken || it.choice.KeepToken || it.Unsure || x.isLeaving():
+		case it.hidden:
+			hidden++
+		case it.InDevices:
+			inDevices = append(inDevices, it.String())
+		default:
+			known = append(known, it.String())
+		}
+	}
+	var missing []string
+	if len(known) > 0 {
+		missing = append(missing, "the member knows the secret of: "+nameSome(known, namedInRefusal)+
+			". Replace these with --new-tokens, or let them go on working with --keep-tokens")
+	}
+	if len(inDevices) > 0 {
+		missing = append(missing, "the member knows secrets that devices use: "+nameSome(inDevices, namedInRefusal)+
+			". Choose --device-tokens end, which shuts those devices out until they get new ones, or --device-tokens keep")
+	}
+	if hidden > 0 {
+		missing = append(missing, "the member knows secrets that you may not see, and so cannot replace. "+
+			"Ask somebody who may see everything, or let them go on working with --keep-tokens")
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	return errs.E(errs.Conflict, "%s; nothing was changed", strings.Join(missing, "; "))
 }
 
 // choose returns the choice for an item; its parent must have a choice already. A choice without an Action stops
@@ -162,8 +223,12 @@ func (x *removal) choose(it *item, c Choices) (Choice, error) {
 		return choice, errs.E(errs.Invalid, "%s cannot be handed over: %s", it, it.Ends)
 	case isNamed:
 		return choice, nil
+	case it.InDevices && c.DeviceTokens == Keep:
+		return Choice{KeepToken: true}, nil
 	case it.Seen && (it.Unsure || it.hidden || x.isLeaving()):
 		return Choice{}, nil
+	case it.InDevices:
+		return Choice{Action: c.DeviceTokens}, nil
 	}
 	choice = c.Default
 	if it.parent != nil {
@@ -175,7 +240,7 @@ func (x *removal) choose(it *item, c Choices) (Choice, error) {
 	case it.hidden && it.parent == nil && choice.Action != End:
 		return choice, errs.E(errs.Denied, "the member owns things that you may not see, and so cannot take over; "+
 			"choose to end all, with exceptions for what you take over, or ask somebody who may see everything")
-	case it.hidden:
+	case it.hidden && it.Handler.Renew != nil:
 		choice.NewToken = false
 	case choice.Action == "":
 		return choice, errs.E(errs.Invalid, "choose whether %s is handed over or ended", it)
@@ -207,11 +272,19 @@ func (x *removal) checkNewOwner(keys map[string]*item) error {
 
 // carryOut applies the choices. It hands over first, since a belonging that is handed over may belong to an API key that then ends.
 func (x *removal) carryOut(ctx context.Context) error {
+	for _, it := range x.items { // while the member's keys are still theirs, since those were shown tokens too
+		if !it.Seen {
+			continue
+		}
+		if err := x.settleSeen(ctx, it); err != nil {
+			return it.explain(err)
+		}
+	}
 	for _, it := range x.items {
 		var err error
 		switch {
 		case it.Seen:
-			err = x.settleSeen(ctx, it)
+		case it.Secret && it.Handler.Renew == nil && it.choice.NewToken: // its secret can only end with it
 		case it.choice.Action == HandOver:
 			err = x.handOver(ctx, it)
 		}

@@ -3,6 +3,8 @@
 // A belonging that is handed over gains no rights, although its new owner may have more than the member had. An API key is
 // limited to the rights that it could use before. A link, a route or an automation has no rights of its own, so it is given
 // to a new API key that has the member's limits, and whose token is shown to nobody. That key belongs to whoever takes over.
+//
+// No secret that the member knows goes on working unless the remover has chosen that. Without a choice, the removal is refused.
 package leavers
 
 import (
@@ -32,7 +34,7 @@ type Service struct {
 // New returns a Service that works on the store of c. It tells guard of the belongings that the registry keeps.
 func New(c *iam.Core, t *tokens.Maker, guard *access.Guard, m *members.Service, apps *applications.Service, creds *credentials.Service) *Service {
 	r := &Service{core: c, tokens: t, access: guard, members: m, applications: apps, credentials: creds}
-	guard.AddBelongings(r.keys(), r.invitations(), r.batches(), r.sessions())
+	guard.AddBelongings(r.keys(), r.invitations(), r.batches(), r.enrolments(), r.sessions(), r.deviceTokens(), r.userPasswords())
 	return r
 }
 
@@ -43,7 +45,7 @@ type List struct {
 	Hidden int // how many more there are
 }
 
-// Belongings lists all that a member owns, and the API keys of others whose tokens they were shown.
+// Belongings lists all that a member owns, and all else whose tokens they were shown.
 func (r *Service) Belongings(ctx context.Context, a iam.Actor, org auth.OrgID, person string) (List, error) {
 	m, err := r.members.Member(ctx, a, org, person)
 	if err != nil {

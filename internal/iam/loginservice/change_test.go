@@ -10,7 +10,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/base/warning"
-	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/loginservice"
@@ -21,7 +20,6 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt/jwttest"
-	"github.com/keepmq/keepmq/internal/pki/ca"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -132,42 +130,32 @@ func TestServiceThatRefusesWith404(t *testing.T) {
 
 // A user who takes a client's name locks that client out. The client keeps its sessions, and returns when the user is deleted.
 func TestReplacedClientKeepsItsSessions(t *testing.T) {
-	for name, takeName := range map[string]func(fleet){
-		"a new user": func(f fleet) {
-			ctx, warnings := warning.Collect(f.t.Context())
-			require.OK(f.t, iamtest.Third(f.Users.CreateUser(ctx, f.Admin, records.User{Org: plant, Name: "p1"})))
-			f.mentions(warnings, `replaces the login service's client "p1"`)
-		},
-		"a certificate's user": func(f fleet) {
-			factory := iamtest.NewFactory(f.t, f.World)
-			factory.AddTo(plant, authorities.ClientAuthority{Identity: ca.IdentityCommonName, RegisterUsers: true, Most: 1})
-			f.SignsIn(f.t, iamtest.Showing(factory.Named("p1")), "user:plant1:p1")
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			f, ctx := newFleet(t), t.Context()
-			grant := f.logsIn("p1") // which is not stored yet
-			client := grant.Principal()
-			queues := func() bool {
-				return require.Value(f.Verifier.AbsentRights(ctx, engine.SessionID{Owner: client})) == nil
-			}
+	f, ctx := newFleet(t), t.Context()
+	grant := f.logsIn("p1") // which is not stored yet
+	client := grant.Principal()
+	queues := func() bool {
+		return require.Value(f.Verifier.AbsentRights(ctx, engine.SessionID{Owner: client})) == nil
+	}
 
-			f.mentions(f.Heard(t, func() { takeName(f) }), client.String())
-			f.SignsIn(t, as("p1"), "")
-			iamtest.WantCode(t, iamtest.Second(f.Verifier.Renew(ctx, grant.Ref())), errs.Unauthenticated)
-			// A broker asks so, and drops the sessions of a client that is not found.
-			if _, err := f.Verifier.Renew(ctx, auth.Ref{Principal: client}); errs.CodeOf(err) == errs.NotFound {
-				t.Error("the client is gone")
-			}
-			if queues() {
-				t.Error("its sessions go on queueing")
-			}
+	collecting, warnings := warning.Collect(ctx)
+	takeName := func() {
+		require.OK(t, iamtest.Third(f.Users.CreateUser(collecting, f.Admin, records.User{Org: plant, Name: "p1"})))
+	}
+	f.mentions(f.Heard(t, takeName), client.String())
+	f.mentions(warnings, `replaces the login service's client "p1"`)
+	f.SignsIn(t, as("p1"), "")
+	iamtest.WantCode(t, iamtest.Second(f.Verifier.Renew(ctx, grant.Ref())), errs.Unauthenticated)
+	// A broker asks so, and drops the sessions of a client that is not found.
+	if _, err := f.Verifier.Renew(ctx, auth.Ref{Principal: client}); errs.CodeOf(err) == errs.NotFound {
+		t.Error("the client is gone")
+	}
+	if queues() {
+		t.Error("its sessions go on queueing")
+	}
 
-			f.mentions(f.Heard(t, func() { require.OK(t, f.Users.DeleteUser(ctx, f.Admin, plant, "p1")) }), client.String())
-			if back := f.logsIn("p1"); back.Ref().UID != grant.Ref().UID || !queues() {
-				t.Error("the client does not get its sessions back")
-			}
-		})
+	f.mentions(f.Heard(t, func() { require.OK(t, f.Users.DeleteUser(ctx, f.Admin, plant, "p1")) }), client.String())
+	if back := f.logsIn("p1"); back.Ref().UID != grant.Ref().UID || !queues() {
+		t.Error("the client does not get its sessions back")
 	}
 }
 

@@ -22,7 +22,7 @@ const (
 	namedInWarning = 4
 )
 
-// RemoveMember removes a person who owns no API key from an organisation. Any member may remove themselves.
+// RemoveMember removes a person who owns no API key, and knows no other token, from an organisation. Any member may remove themselves.
 // Everything else that runs on their rights stops permanently.
 func (r *Service) RemoveMember(ctx context.Context, a iam.Actor, org auth.OrgID, person string) error {
 	return Remove(ctx, r, a, org, person, false, func(tx *store.Tx, h rbac.Holder, all []access.Belonging) ([]iam.Effect, error) {
@@ -36,10 +36,19 @@ func (r *Service) RemoveMember(ctx context.Context, a iam.Actor, org auth.OrgID,
 			return nil, errs.E(errs.Conflict, "the member owns API keys, which would stop working. They own, or know the token of: %s. "+
 				"Take all that over and replace the tokens with keepmq member delete %s --hand-over --new-tokens, or end it with --end", names, person)
 		}
+		known := slices.DeleteFunc(slices.Clone(seen), func(b access.Belonging) bool { return b.Unsure })
+		if isLeaving := a.Self() && a.Principal.ID == person; len(known) > 0 && !isLeaving {
+			names, err := access.NameBelongings(ctx, tx, a, h, org, person, known, namedInRefusal)
+			if err != nil {
+				return nil, err
+			}
+			return nil, errs.E(errs.Conflict, "the member knows secrets that would go on working: %s. "+
+				"Replace them with keepmq member delete %s --hand-over --new-tokens, or keep them with --hand-over --keep-tokens", names, person)
+		}
 		if err := warnOf(ctx, tx, a, h, org, person, owned, "what ran on their rights has stopped, and does not start again if they return"); err != nil {
 			return nil, err
 		}
-		return nil, warnOf(ctx, tx, a, h, org, person, seen, "they may know tokens that still work; replace those with keepmq app rotate")
+		return nil, warnOf(ctx, tx, a, h, org, person, seen, "they may know tokens that still work")
 	})
 }
 

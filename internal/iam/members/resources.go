@@ -20,14 +20,15 @@ var Resources = []resource.Resource{{
 	Views:   "org/members/*/belongings",
 	Actions: "member.appoint member.join member.remove member.update",
 	Decisions: []decision.Rule{
-		{Table: "member", Key: "person", Follow: "role role_limit provider_role expires_at ends_at", Restrict: "disabled limited",
-			Before: records.KeepRoleUnlessLowered},
+		{Table: "member", Key: "person", Follow: "role role_limit provider_role provider_until provider_limit invited expires_at ends_at",
+			Restrict: "disabled limited own_limit", Before: records.KeepRoleUnlessLowered},
 	},
 	Tables: resource.Tables{Org: "member"},
 	References: []resource.Reference{
 		{Column: "member.role", To: "role"},
 		{Column: "member.role_limit", To: "role", Harmless: "it only takes from the role that a provider gives"},
 		{Column: "member.provider_groups", To: "resource group", Harmless: "they are the provider's groups, and name none of ours"},
+		{Column: "member.provider_limit", To: "resource group", Harmless: "it only bounds the groups that an administrator may choose"},
 		{Column: "member.provider_role", To: "role", Harmless: "it only bounds the roles that an administrator may choose"},
 	},
 	PersonRows: []resource.PersonRows{

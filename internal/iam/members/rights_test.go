@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
+	"github.com/keepmq/keepmq/internal/iam/leavers"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -78,7 +79,8 @@ func TestAKeyStaysWithinItsMaker(t *testing.T) {
 			if err := h.Applications.SetApplicationRights(ctx, h.Admin, records.Application{Org: h.Org, Key: h.Key.Key, Role: rbac.Owner}); err != nil {
 				return err
 			}
-			return h.Members.RemoveMember(ctx, h.Admin, h.Org, "ann")
+			keepAll := leavers.Choices{Default: leavers.Choice{Action: leavers.HandOver, KeepToken: true}}
+			return iamtest.Second(h.Leavers.Remove(ctx, h.Admin, h.Org, "ann", keepAll))
 		}, three{true, true, true}},
 	} {
 		iamtest.Check(t, step.do())

@@ -9,6 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
+	"github.com/keepmq/keepmq/internal/iam/leavers"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/verify"
@@ -59,7 +60,8 @@ func TestServiceKeysOutliveTheirMaker(t *testing.T) {
 	all("made", true)
 	g, err := h.Verifier.Verify(ctx, iamtest.ApplicationLogin(first, token))
 	iamtest.Check(t, err)
-	iamtest.Check(t, h.Members.RemoveMember(ctx, h.Admin, h.Org, "eve"))
+	keepAll := leavers.Choices{Default: leavers.Choice{Action: leavers.HandOver, KeepToken: true}}
+	iamtest.Check(t, iamtest.Second(h.Leavers.Remove(ctx, h.Admin, h.Org, "eve", keepAll)))
 	all("its maker left", true)
 	_, err = h.Verifier.Renew(ctx, g.Ref())
 	iamtest.Check(t, err)

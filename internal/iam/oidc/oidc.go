@@ -71,6 +71,8 @@ type Provider struct {
 	Scopes      []string      // beside openid
 	GroupsClaim string
 	Redirect    string // our URL that it sends people back to
+	// OnlineOnly keeps Begin from asking for offline access. Set it after ErrNoOfflineAccess.
+	OnlineOnly bool
 }
 
 // An Attempt is what has to be remembered of one attempt to sign in, by the
@@ -79,6 +81,7 @@ type Attempt struct {
 	State    string
 	Nonce    string
 	Verifier string // of PKCE
+	Offline  bool   // Begin has added the request for offline access
 }
 
 // An Identity is what a provider asserts of somebody.
@@ -90,6 +93,8 @@ type Identity struct {
 
 	Email         string
 	EmailVerified bool
+
+	RefreshToken secret.String `json:"-"` // for Refresh; zero: the provider gives none that lasts
 }
 
 // A ProviderError is a failure of a provider or of its settings, which an administrator must repair.
@@ -120,7 +125,15 @@ func (c *Client) Begin(ctx context.Context, p Provider) (string, Attempt, error)
 		return "", Attempt{}, err
 	}
 	a := Attempt{State: random(), Nonce: random(), Verifier: oauth2.GenerateVerifier()}
-	return p.config(there).AuthCodeURL(a.State, oidc.Nonce(a.Nonce), oauth2.S256ChallengeOption(a.Verifier)), a, nil
+	config := p.config(there)
+	options := []oauth2.AuthCodeOption{oidc.Nonce(a.Nonce), oauth2.S256ChallengeOption(a.Verifier)}
+	if !p.OnlineOnly {
+		scopes, more := offlineRequest(p, there)
+		config.Scopes = append(config.Scopes, scopes...)
+		options = append(options, more...)
+		a.Offline = len(scopes)+len(more) > 0
+	}
+	return config.AuthCodeURL(a.State, options...), a, nil
 }
 
 func (p Provider) config(there *oidc.Provider) *oauth2.Config {
@@ -160,6 +173,9 @@ func (c *Client) Finish(ctx context.Context, p Provider, a Attempt, answer url.V
 		return Identity{}, errs.E(errs.Denied, "this answer comes from another provider")
 	}
 	if failed := one("error"); failed != "" {
+		if a.Offline && refusesOfflineAccess(failed) {
+			return Identity{}, ErrNoOfflineAccess
+		}
 		return Identity{}, errs.E(errs.Denied, "the provider refused it: %s", word(failed))
 	}
 	code := one("code")
@@ -172,6 +188,9 @@ func (c *Client) Finish(ctx context.Context, p Provider, a Attempt, answer url.V
 // redeem exchanges a code for the ID token and checks that.
 func (c *Client) redeem(ctx context.Context, p Provider, a Attempt, there *oidc.Provider, code string) (Identity, error) {
 	t, err := exchange(ctx, p.config(there), code, a.Verifier)
+	if a.Offline && refusesOfflineAccess(errorCode(err)) {
+		return Identity{}, ErrNoOfflineAccess
+	}
 	if err != nil {
 		return Identity{}, exchangeFailure(err)
 	}
@@ -179,21 +198,12 @@ func (c *Client) redeem(ctx context.Context, p Provider, a Attempt, there *oidc.
 	if raw == "" {
 		return Identity{}, &ProviderError{errs.E(errs.Denied, "the provider gave no ID token")}
 	}
-	id, err := there.VerifierContext(c.forKeys(ctx), &oidc.Config{ClientID: p.ClientID, SupportedSigningAlgs: algorithms}).Verify(ctx, raw)
+	id, claims, err := c.verify(ctx, p, there, raw)
 	if err != nil {
-		return Identity{}, &ProviderError{errs.Wrap(errs.Denied, err, "the provider's ID token is not valid")}
+		return Identity{}, err
 	}
 	if a.Nonce == "" || subtle.ConstantTimeCompare([]byte(id.Nonce), []byte(a.Nonce)) != 1 {
 		return Identity{}, errs.E(errs.Denied, "the provider's ID token belongs to another attempt")
-	}
-	claims := map[string]any{}
-	if err := id.Claims(&claims); err != nil {
-		return Identity{}, &ProviderError{errs.Wrap(errs.Denied, err, "the provider's ID token cannot be read")}
-	}
-	if azp, ok := claims["azp"]; len(id.Audience) > 1 || ok {
-		if azp != p.ClientID {
-			return Identity{}, &ProviderError{errs.E(errs.Denied, "the provider's ID token was made for another client")}
-		}
 	}
 	if err := completeClaims(ctx, p, there, t, claims); err != nil {
 		return Identity{}, err
@@ -203,11 +213,37 @@ func (c *Client) redeem(ctx context.Context, p Provider, a Attempt, there *oidc.
 			"ask its administrator to send only the groups that are assigned to this application")
 	}
 	x := Identity{Subject: id.Subject, Name: nameIn(claims), Groups: list(claims[p.GroupsClaim]), Methods: list(claims["amr"]), Email: text(claims, "email")}
-	x.EmailVerified = isTrue(claims["email_verified"])
+	x.EmailVerified, x.RefreshToken = isTrue(verification(claims)), lastingToken(t)
 	if acr := text(claims, "acr"); acr != "" {
 		x.Methods = append(x.Methods, acr)
 	}
 	return x, nil
+}
+
+// verify checks that the provider has signed an ID token for us, and returns it with its claims.
+func (c *Client) verify(ctx context.Context, p Provider, there *oidc.Provider, raw string) (*oidc.IDToken, map[string]any, error) {
+	id, err := there.VerifierContext(c.forKeys(ctx), &oidc.Config{ClientID: p.ClientID, SupportedSigningAlgs: algorithms}).Verify(ctx, raw)
+	if err != nil {
+		return nil, nil, &ProviderError{errs.Wrap(errs.Denied, err, "the provider's ID token is not valid")}
+	}
+	claims := map[string]any{}
+	if err := id.Claims(&claims); err != nil {
+		return nil, nil, &ProviderError{errs.Wrap(errs.Denied, err, "the provider's ID token cannot be read")}
+	}
+	azp, hasParty := claims["azp"]
+	if (hasParty || len(id.Audience) > 1) && azp != p.ClientID {
+		return nil, nil, &ProviderError{errs.E(errs.Denied, "the provider's ID token was made for another client")}
+	}
+	return id, claims, nil
+}
+
+// verification returns the claim that says whether the address is verified, or nil. Microsoft Entra sends no
+// email_verified. Its optional claim xms_edov says that the owner of the address's domain is verified.
+func verification(claims map[string]any) any {
+	if claims["email_verified"] != nil {
+		return claims["email_verified"]
+	}
+	return claims["xms_edov"]
 }
 
 // exchange sends the client's secret in a header and, if that fails, in the form. Package oauth2 would do the same, but
@@ -258,8 +294,10 @@ func groupsLeftOut(claims map[string]any, groupsClaim string) bool {
 	return elsewhere[groupsClaim] != nil || groupsClaim == "groups" && isTrue(claims["hasgroups"])
 }
 
-// isTrue also accepts a text, which Amazon Cognito sends.
-func isTrue(claim any) bool { return claim == true || claim == "true" }
+// isTrue also accepts the texts that Amazon Cognito and Microsoft Entra send.
+func isTrue(claim any) bool {
+	return claim == true || claim == "true" || claim == "True" || claim == "1"
+}
 
 // nameIn returns the best name that claims have for a person.
 func nameIn(claims map[string]any) string {
@@ -271,7 +309,7 @@ func nameIn(claims map[string]any) string {
 // Core, 5.3). Only the groups decide about access, so only their absence makes a failure of that request an error.
 func completeClaims(ctx context.Context, p Provider, there *oidc.Provider, t *oauth2.Token, claims map[string]any) error {
 	_, hasGroups := claims[p.GroupsClaim]
-	hasAddress := text(claims, "email") != "" && claims["email_verified"] != nil
+	hasAddress := text(claims, "email") != "" && verification(claims) != nil
 	if there.UserInfoEndpoint() == "" || hasGroups && hasAddress && text(claims, "name") != "" {
 		return nil
 	}
@@ -285,7 +323,7 @@ func completeClaims(ctx context.Context, p Provider, there *oidc.Provider, t *oa
 		}
 	}
 	if !hasAddress && text(info, "email") != "" { // as a pair, or one address would vouch for another
-		claims["email"], claims["email_verified"] = info["email"], info["email_verified"]
+		claims["email"], claims["email_verified"], claims["xms_edov"] = info["email"], verification(info), nil
 	}
 	return nil
 }

@@ -115,7 +115,7 @@ func (r *Service) insertAdministrator(ctx context.Context, tx *store.Tx, email, 
 
 // promote makes an existing account an administrator. The parameter who is the id or address by which the caller named it.
 func promote(ctx context.Context, tx *store.Tx, p records.Person, who string) (Administrator, error) {
-	provided, err := store.Value[bool](ctx, tx, `SELECT EXISTS (SELECT 1 FROM sign_in_subject WHERE person = $1)`, p.ID)
+	provided, err := store.Value[bool](ctx, tx, `SELECT EXISTS (SELECT 1 FROM sign_in_subject WHERE person = $1 AND NOT joined)`, p.ID)
 	switch {
 	case err != nil:
 		err = fmt.Errorf("look for a sign-in provider: %w", err)

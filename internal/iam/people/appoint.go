@@ -88,7 +88,7 @@ func appointee(ctx context.Context, tx *store.Tx, a iam.Actor, org auth.OrgID, w
 	if err != nil {
 		return "", err
 	}
-	isProvided, err := store.Value[bool](ctx, tx, `SELECT EXISTS (SELECT 1 FROM sign_in_subject WHERE person = $1)`, p.ID)
+	isProvided, err := store.Value[bool](ctx, tx, `SELECT EXISTS (SELECT 1 FROM sign_in_subject WHERE person = $1 AND NOT joined)`, p.ID)
 	switch {
 	case err != nil:
 		return "", fmt.Errorf("look for a sign-in provider: %w", err)

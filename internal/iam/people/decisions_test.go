@@ -2,6 +2,7 @@ package people_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -159,6 +160,10 @@ func TestDecisionsOutlastTheProvider(t *testing.T) {
 				a, err := f.signIn(x)
 				if err != nil {
 					iamtest.WantCode(t, err, errs.Denied)
+				}
+				if _, mayJoin := errors.AsType[*people.JoinError](err); mayJoin && name == "untouched" {
+					code := f.code(f.Admin, people.Invitation{Email: x.Email, Role: rbac.Manager})
+					_, a, err = f.People.JoinByInvitation(t.Context(), f.provider, x, code, "", "")
 				}
 				if got := err == nil && f.manages(a); got != (name == "untouched") {
 					t.Errorf("%s: manages %v, %v", name, got, err)
@@ -364,6 +369,10 @@ func TestNameAndAddressFromProvider(t *testing.T) {
 	if m := f.member(zeno); find("zeno@example.com") != zeno.Principal.ID || m.Email != "" || m.UnconfirmedEmail != "zeno@example.com" {
 		t.Errorf("%+v", m)
 	}
+	f.wantJoinError(colleague("zeno", "admins"), false)
+	twin := colleague("zeno", "admins")
+	twin.Email = "earlier@example.com"
+	f.arrive(twin)
 	if twin := f.arrive(colleague("zeno", "admins")); twin.Principal == zeno.Principal {
 		t.Error("a provider has signed in to an invited account")
 	}
@@ -452,6 +461,7 @@ func TestSecondMembershipIsNamed(t *testing.T) {
 	f := newCompany(t)
 	first := f.arrive(colleague("uma", "admins"))
 	f.edit(func(p *people.SignInProvider) { p.Name, p.Issuer = "second", "https://second.example.com" })
+	f.arrive(people.External{Subject: "id-uma", Groups: []string{"admins"}}) // without an address at first
 	second := f.arrive(colleague("uma", "admins"))
 	for i, decide := range []func(context.Context) error{
 		func(ctx context.Context) error {

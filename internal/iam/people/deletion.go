@@ -108,11 +108,16 @@ func (r *Service) findManaged(ctx context.Context, a iam.Actor, who string) (rec
 	var p records.Person
 	var orgs []auth.OrgID
 	err := r.core.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
-		if err := mayChangeFactors(ctx, tx, a); err != nil {
+		if err := checkVerified(ctx, tx, a); err != nil {
 			return err
 		}
 		if p, err = findPerson(ctx, tx, who); err != nil {
 			return err
+		}
+		if p.ID == a.Principal.ID {
+			if err := checkOwnsAccount(ctx, tx, a); err != nil {
+				return err
+			}
 		}
 		orgs, err = orgsEver(ctx, tx, p.ID)
 		return err

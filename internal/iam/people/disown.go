@@ -65,6 +65,9 @@ func (r *Service) Disown(ctx context.Context, link secret.String, address string
 		if _, err := tx.ExecContext(ctx, `DELETE FROM person_known WHERE person = $1`, p.ID); err != nil {
 			return e, fmt.Errorf("forget devices: %w", err)
 		}
+		if err := disownJoins(ctx, tx, p.ID, &e); err != nil {
+			return e, err
+		}
 		if err := EndOthers(ctx, r, tx, iam.Actor{Principal: e.By}, &e); err != nil {
 			return e, err
 		}

@@ -5,13 +5,13 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/oidc"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -29,6 +29,16 @@ type External struct {
 
 	Email         string
 	EmailVerified bool
+
+	RefreshToken secret.String // zero: none
+
+	isApart bool // they have said that the member with their address is somebody else
+}
+
+// ExternalOf returns the External of a checked identity.
+func ExternalOf(id oidc.Identity) External {
+	return External{Subject: id.Subject, Name: id.Name, Groups: id.Groups, Methods: id.Methods, Email: id.Email, EmailVerified: id.EmailVerified,
+		RefreshToken: id.RefreshToken}
 }
 
 // errNoExternal is the answer wherever somebody may not come in through a provider
@@ -70,78 +80,149 @@ func (r *Service) SignInThrough(ctx context.Context, org auth.OrgID, name string
 	return p, secret.New(string(key)), nil
 }
 
-// SignInExternal signs in whom a provider asserts x of. Their membership is what their groups
-// stand for now, within what administrators have decided. Without one they are refused.
+// SignInExternal signs in whom a provider asserts x of. Their membership is what their groups stand for now, within what
+// administrators have decided. Without one they are refused. Somebody who may be a member already gets a JoinError.
 func (r *Service) SignInExternal(ctx context.Context, through SignInProvider, x External, address, userAgent string) (secret.String, iam.Actor, error) {
-	if x.Subject == "" || len(x.Subject) > 255 || iam.CheckIdentifier("subject", x.Subject, 255) != nil {
+	return r.signInExternal(ctx, &externalSignIn{through: through, x: x, address: address, userAgent: userAgent})
+}
+
+// An externalSignIn is one sign-in through a provider.
+type externalSignIn struct {
+	through            SignInProvider
+	x                  External
+	address, userAgent string
+	// At most one of these names the account that x is to be joined with.
+	joins      *iam.Actor
+	invitation secret.String
+
+	// The results of the transaction.
+	token   secret.String
+	actor   iam.Actor
+	refused error // the changes are committed all the same
+}
+
+func (r *Service) signInExternal(ctx context.Context, in *externalSignIn) (secret.String, iam.Actor, error) {
+	if in.x.Subject == "" || iam.CheckIdentifier("subject", in.x.Subject, 255) != nil || len(in.x.Subject) > 255 {
 		return secret.String{}, iam.Actor{}, errs.E(errs.Invalid, "the provider does not say who you are (sub)")
 	}
-	token := tokens.NewToken()
-	var a iam.Actor
-	var refused error
-	err := r.core.Change(store.ForAll(ctx), iam.Actor{Address: address}, func(tx *store.Tx) (e iam.Effect, err error) {
-		p, err := readProvider(ctx, tx, through.Org, through.Name)
-		if errs.CodeOf(err) == errs.NotFound && err != nil || err == nil && (p.uid != through.uid || !p.same(through)) {
-			return e, errNoExternal // it was changed meanwhile
+	in.x.Email, _ = normalEmail(in.x.Email) // a malformed address counts as none, and does not prevent signing in
+	in.token = tokens.NewToken()
+	err := r.core.ChangeMany(store.ForAll(ctx), iam.Actor{Address: in.address}, func(tx *store.Tx) (did []iam.Effect, err error) {
+		p, err := stillProvider(ctx, tx, in.through)
+		if err != nil {
+			return nil, err
+		}
+		switch {
+		case in.joins != nil:
+			did, err = r.joinProved(ctx, tx, p, in.x, *in.joins)
+		case in.invitation.Reveal() != "":
+			did, err = r.joinInvited(ctx, tx, p, in.x, in.invitation)
 		}
 		if err != nil {
-			return e, err
+			return nil, err
 		}
-		e = iam.Effect{Org: p.Org, Action: "signin", Detail: map[string]any{"purpose": ForConsole, "by": "provider " + p.Name, "subject": iam.Clip(x.Subject)}}
-		person, err := r.externalPerson(ctx, tx, p, x)
-		if err != nil {
-			return e, err
+		e := iam.Effect{Org: p.Org, Action: "signin", Detail: map[string]any{"purpose": ForConsole, "by": "provider " + p.Name, "subject": iam.Clip(in.x.Subject)}}
+		if err := r.enterExternal(ctx, tx, p, in, &e); err != nil {
+			return nil, err
 		}
-		e.Target, e.By = person.ID, auth.Principal{Kind: auth.Person, ID: person.ID}
-		a = iam.Actor{Principal: e.By, Address: address, Provider: p.uid, Within: p.Org, Verified: slices.ContainsFunc(x.Methods, func(m string) bool { return slices.Contains(p.SecondFactor, m) })}
-		if err := r.access.UnlockedActor(ctx, a, p.Org); err != nil {
-			return e, err
+		if in.refused != nil {
+			e.Action, e.Detail["refused"] = "signin.refused", errs.Message(in.refused)
 		}
-		if refused, err = r.provide(ctx, tx, p, person, x, &e); err != nil {
-			return e, err
-		}
-		if refused != nil {
-			e.Action, e.Detail["refused"] = "signin.refused", errs.Message(refused)
-			return e, nil // what the membership was brought in line with is kept
-		}
-		n := NewSession{Purpose: ForConsole, Token: token, UserAgent: userAgent, By: "provider " + p.Name, RecordedIn: p.Org}
-		a.Session, err = InsertSession(ctx, r, tx, a, n)
-		e.Detail["session"], e.Detail["second_factor"] = a.Session, a.Verified
-		return e, err
+		return append(did, e), nil
 	})
-	if err == nil {
-		err = refused
-	}
 	if err != nil {
 		return secret.String{}, iam.Actor{}, err
 	}
-	return token, a, nil
+	if in.refused != nil {
+		return secret.String{}, iam.Actor{}, in.refused
+	}
+	return in.token, in.actor, nil
 }
 
-// externalPerson returns who a subject is here. Whoever comes for the first time
-// is made: nobody gets into an account that there is.
-func (r *Service) externalPerson(ctx context.Context, tx *store.Tx, p SignInProvider, x External) (records.Person, error) {
-	var id string
-	hash := sealed.SignInSubject.Hash(tx, x.Subject)
-	err := tx.QueryRowContext(ctx, `SELECT person FROM sign_in_subject WHERE provider = $1 AND subject IN ($2, $3)`, p.uid, hash, x.Subject).Scan(&id)
-	if err == nil {
+// stillProvider reads a provider again, and refuses if it has changed whom it lets in.
+func stillProvider(ctx context.Context, tx *store.Tx, was SignInProvider) (SignInProvider, error) {
+	p, err := readProvider(ctx, tx, was.Org, was.Name)
+	if err != nil && errs.CodeOf(err) != errs.NotFound {
+		return p, err
+	}
+	if err != nil || p.uid != was.uid || !p.same(was) {
+		return p, errNoExternal
+	}
+	return p, nil
+}
+
+// enterExternal finds or makes the account of a subject, updates its membership, and opens its session unless it sets in.refused.
+func (r *Service) enterExternal(ctx context.Context, tx *store.Tx, p SignInProvider, in *externalSignIn, e *iam.Effect) error {
+	person, err := r.externalPerson(ctx, tx, p, in.x, e)
+	if join, isJoin := errors.AsType[*JoinError](err); isJoin {
+		e.Target, e.By, in.refused = "sign-in", auth.Principal{Kind: auth.System, ID: "sign-in"}, join
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	e.Target, e.By = person.ID, auth.Principal{Kind: auth.Person, ID: person.ID}
+	isVerified := slices.ContainsFunc(in.x.Methods, func(m string) bool { return slices.Contains(p.SecondFactor, m) })
+	in.actor = iam.Actor{Principal: e.By, Address: in.address, Provider: p.uid, Within: p.Org, Verified: isVerified || in.joins != nil && in.joins.Verified}
+	if err := r.access.UnlockedActor(ctx, in.actor, p.Org); err != nil {
+		return err
+	}
+	in.refused, err = r.provide(ctx, tx, p, person, in.x, e)
+	if err != nil || in.refused != nil {
+		return err
+	}
+	if err := r.keepRefreshToken(ctx, tx, p, person.ID, in.x.RefreshToken); err != nil {
+		return err
+	}
+	n := NewSession{Purpose: ForConsole, Token: in.token, UserAgent: in.userAgent, By: "provider " + p.Name, RecordedIn: p.Org}
+	in.actor.Session, err = InsertSession(ctx, r, tx, in.actor, n)
+	e.Detail["session"], e.Detail["second_factor"] = in.actor.Session, in.actor.Verified
+	return err
+}
+
+// personOfSubject returns the id of the account that a subject of p signs in to, or "".
+func personOfSubject(ctx context.Context, tx *store.Tx, p SignInProvider, subject string) (string, error) {
+	const q = `SELECT person FROM sign_in_subject WHERE provider = $1 AND subject IN ($2, $3)`
+	id, err := store.Value[string](ctx, tx, q, p.uid, sealed.SignInSubject.Hash(tx, subject), subject)
+	if errors.Is(err, sql.ErrNoRows) {
+		return "", nil
+	}
+	return id, errs.While("look for subject", err)
+}
+
+func insertSubject(ctx context.Context, tx *store.Tx, p SignInProvider, subject, person string, isJoined bool) error {
+	const q = `INSERT INTO sign_in_subject (org, provider, subject, sealed_subject, person, joined) VALUES ($1, $2, $3, $4, $5, $6)`
+	hash := sealed.SignInSubject.Hash(tx, subject)
+	err := sealed.Exec(ctx, tx, q, p.Org, p.uid, hash, sealed.SignInSubject.Arg(subject, p.Org, p.uid, person), person, isJoined)
+	return errs.While("insert subject", err)
+}
+
+// externalPerson returns who a subject is here. Whoever comes for the first time gets a new account, or a JoinError.
+// Nobody gets into an existing account by what a provider says.
+func (r *Service) externalPerson(ctx context.Context, tx *store.Tx, p SignInProvider, x External, e *iam.Effect) (records.Person, error) {
+	id, err := personOfSubject(ctx, tx, p, x.Subject)
+	if err != nil {
+		return records.Person{}, err
+	}
+	if id != "" {
 		person, err := records.ReadPerson(ctx, tx, id)
 		if err == nil && person.Disabled {
 			err = errs.E(errs.Denied, "this account is disabled")
 		}
 		return person, err
 	}
-	if !errors.Is(err, sql.ErrNoRows) {
-		return records.Person{}, fmt.Errorf("look for subject: %w", err)
+	refused, err := checkNewcomer(ctx, tx, p, "", x, e)
+	if err != nil {
+		return records.Person{}, err
 	}
-	person := records.Person{Name: cmp.Or(shortName(x.Name), shortName(x.Subject)), Created: r.core.Now()}
-	person.ID = tokens.NewUID()
+	if join, isJoin := errors.AsType[*JoinError](refused); isJoin {
+		return records.Person{}, join
+	}
+	person := records.Person{ID: tokens.NewUID(), Name: cmp.Or(shortName(x.Name), shortName(x.Subject)), Created: r.core.Now()}
 	if err := records.InsertPerson(ctx, tx, person); err != nil {
 		return person, err
 	}
-	const q = `INSERT INTO sign_in_subject (org, provider, subject, sealed_subject, person) VALUES ($1, $2, $3, $4, $5)`
-	err = sealed.Exec(ctx, tx, q, p.Org, p.uid, hash, sealed.SignInSubject.Arg(x.Subject, p.Org, p.uid, person.ID), person.ID)
-	return person, errs.While("insert subject", err)
+	return person, insertSubject(ctx, tx, p, x.Subject, person.ID, false)
 }
 
 // shortName makes a name from a provider fit to be stored.

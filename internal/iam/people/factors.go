@@ -75,6 +75,14 @@ func (r *Service) Factors(ctx context.Context, a iam.Actor) (all []Factor, left 
 // mayChangeFactors checks that a session may add or take away second factors: who
 // has one must have proved it, else a stolen session could.
 func mayChangeFactors(ctx context.Context, tx *store.Tx, a iam.Actor) error {
+	if err := checkOwnsAccount(ctx, tx, a); err != nil {
+		return err
+	}
+	return checkVerified(ctx, tx, a)
+}
+
+// checkVerified refuses a session that has not proved the second factor that its person has.
+func checkVerified(ctx context.Context, tx *store.Tx, a iam.Actor) error {
 	has, err := records.HasFactor(ctx, tx, a.Principal.ID)
 	if err == nil && has && !a.Verified {
 		err = errs.E(errs.Denied, "first verify one of your second factors in this session")

@@ -212,8 +212,9 @@ func (r *Service) mailInvitation(ctx context.Context, tx *store.Tx, i Invitation
 // An Invited is what whoever has the code of an invitation may see of it.
 type Invited struct {
 	Invitation
-	OrgName string
-	Known   bool // somebody has the address already, and signs in with it
+	OrgName     string
+	Known       bool // somebody has the address already, and signs in with it
+	HasProvider bool // the organisation has single sign-on
 }
 
 // Invited returns what a code invites to. It uses nothing up.
@@ -232,6 +233,10 @@ func (r *Service) Invited(ctx context.Context, code secret.String) (x Invited, e
 			return err
 		}
 		x.OrgName = o.Name
+		x.HasProvider, err = store.Value[bool](ctx, tx, `SELECT EXISTS (SELECT 1 FROM sign_in_provider WHERE org = $1 AND NOT disabled)`, x.Org)
+		if err != nil {
+			return fmt.Errorf("look for sign-in providers: %w", err)
+		}
 		holder, _, err := records.PersonByEmail(ctx, tx, strings.ToLower(x.Email))
 		x.Known = holder.Confirmed && x.Mailed // else the code proves nothing about the address
 		return err
@@ -413,7 +418,8 @@ func (r *Service) join(ctx context.Context, tx *store.Tx, person string, code se
 	e := iam.Effect{Org: i.Org, Action: "member.join", Target: person, Detail: m.Detail()}
 	e.Detail["invitation"] = i.ID
 	e.Affected = []auth.Principal{m.Principal()}
-	if err := members.Insert(ctx, tx, m); err != nil {
+	m, err = r.enterInvited(ctx, tx, i, m, &e)
+	if err != nil {
 		return m, e, err
 	}
 	err = records.WithdrawInvitationsOnJoin(ctx, tx, m, cmp.Or(i.Maker, i.makerKey), &e)

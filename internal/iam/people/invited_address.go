@@ -172,6 +172,9 @@ func (r *Service) warnOfMember(ctx context.Context, tx *store.Tx, side records.S
 	if err != nil {
 		return err
 	}
+	if m.Provided && m.State(r.core.Now()) == records.MemberEnabled {
+		return nil // they can accept it
+	}
 	isInactive, err := members.WarnOfInactive(ctx, r.access, tx, m, r.core.Now())
 	if err != nil {
 		return err

@@ -339,6 +339,9 @@ func (r *Service) setPassword(ctx context.Context, a iam.Actor, old, fresh secre
 	}
 	return r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
 		e := iam.Effect{Action: "password.set", Target: p.ID}
+		if err := checkOwnsAccount(ctx, tx, a); err != nil {
+			return e, err
+		}
 		const q = `UPDATE person SET password = $2 WHERE id = $1 AND password = $3`
 		res, err := tx.ExecContext(ctx, q, p.ID, hash, stored)
 		if err := store.Found(res, err, errs.E(errs.Conflict, "the password was changed meanwhile")); err != nil {

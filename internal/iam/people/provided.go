@@ -5,19 +5,34 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-var errNoGroup = errs.E(errs.Denied, "none of your groups at the provider maps to a role in this organisation")
+// noGroup refuses somebody whose groups stand for no role. It names them, since a mapping often has another spelling.
+func noGroup(groups []string) error {
+	const refusal = "none of your groups at the provider maps to a role in this organisation; the provider has sent "
+	if len(groups) == 0 {
+		return errs.E(errs.Denied, refusal+"no groups")
+	}
+	const most = 10
+	names := safetext.Line(strings.Join(groups[:min(most, len(groups))], ", "), 400)
+	if len(groups) > most {
+		names += fmt.Sprintf(" and %d more", len(groups)-most)
+	}
+	return errs.E(errs.Denied, refusal+"%s", names)
+}
 
 // roleOf returns the role that some groups stand for, or "".
 func (p *SignInProvider) roleOf(groups []string) string {
@@ -29,10 +44,28 @@ func (p *SignInProvider) roleOf(groups []string) string {
 	return ""
 }
 
+// devicesOf returns the groups of devices that some groups stand for; none means all devices. The entry that gives the role
+// decides. If it is limited, the later entries with that role add their groups, as for somebody who serves two customers.
+func (p *SignInProvider) devicesOf(groups []string) []string {
+	role := p.roleOf(groups)
+	var devices []string
+	for _, g := range p.Roles {
+		if g.Role != role || !slices.Contains(groups, g.Group) {
+			continue
+		}
+		if devices == nil && len(g.Groups) == 0 {
+			return nil
+		}
+		devices = append(devices, g.Groups...)
+	}
+	slices.Sort(devices)
+	devices = slices.Compact(devices)
+	return devices[:min(len(devices), records.MaxGroupsOf)]
+}
+
 // provide updates a membership to match the provider's claims. The result refused says why the person may not
 // sign in. The changes are kept even then, so that somebody who has lost their group loses their API keys too.
 func (r *Service) provide(ctx context.Context, tx *store.Tx, p SignInProvider, person records.Person, x External, e *iam.Effect) (refused, err error) {
-	x.Email, _ = normalEmail(x.Email) // a malformed address counts as none, and does not prevent signing in
 	m, err := records.ReadMember(ctx, tx, p.Org, person.ID)
 	roleBefore := m.Role
 	if err != nil && errs.CodeOf(err) == errs.NotFound {
@@ -41,18 +74,29 @@ func (r *Service) provide(ctx context.Context, tx *store.Tx, p SignInProvider, p
 	if err != nil || refused != nil {
 		return refused, err
 	}
-	if m.Provider != p.uid {
-		return r.refuseInvited(p, m, x), nil
+	if m.Provider != p.uid && p.roleOf(x.Groups) == "" {
+		return noGroup(x.Groups), nil
+	}
+	if !m.Provided { // the membership stays as its invitation has set it, and p is only a way to sign in
+		return r.refuseDecided(m), nil
+	}
+	if err := followProvider(ctx, tx, p, &m, e); err != nil {
+		return nil, err
 	}
 	if err := noteClaims(ctx, tx, m, x, e); err != nil {
 		return nil, err
 	}
-	refused, err = r.renewAndReport(ctx, tx, p, &m, p.roleOf(x.Groups))
+	limitBefore := m.Terms.ProviderLimit
+	until := r.core.Now().Add(time.Duration(p.Days) * 24 * time.Hour)
+	refused, err = r.renewAndReport(ctx, tx, p, &m, x.Groups, until)
 	if err != nil {
 		return nil, err
 	}
 	if m.Role != roleBefore {
 		e.Detail["role"], e.Detail["role_before"] = m.Role, roleBefore
+	}
+	if m.Terms.ProviderLimit != limitBefore {
+		e.Detail["groups"], e.Detail["limited"] = strings.Join(m.Groups, " "), m.Limited
 	}
 	// Other accounts may depend on these rights, and the end of the rights has moved in any case.
 	if err := access.AffectHolders(ctx, tx, p.Org, e); err != nil {
@@ -75,55 +119,72 @@ func (r *Service) refuseDecided(m records.Member) error {
 	return nil
 }
 
-// refuseInvited handles an account from p that has since accepted an invitation, for example a leaver who has returned. The
-// account may have no other way to sign in, so p can still sign it in. The membership stays as the invitation has set it.
-func (r *Service) refuseInvited(p SignInProvider, m records.Member, x External) error {
-	if p.roleOf(x.Groups) == "" {
-		return errNoGroup
+// followProvider makes p the source of m's rights. A member who has joined several providers follows the one that they used last.
+func followProvider(ctx context.Context, tx *store.Tx, p SignInProvider, m *records.Member, e *iam.Effect) error {
+	if m.Provider == p.uid {
+		return nil
 	}
-	return r.refuseDecided(m)
+	m.Provider = p.uid
+	e.Detail["provider_changed"] = true
+	return errs.While("change provider", store.Exec(ctx, tx, `UPDATE member SET provider = $3 WHERE org = $1 AND person = $2`, m.Org, m.Person, p.uid))
 }
 
-// admit stores a membership for somebody who has none, unless that would undo an administrator's decision.
+// admit stores a membership for somebody who has none, unless checkNewcomer refuses. The caller completes it with renew.
 func (r *Service) admit(
 	ctx context.Context, tx *store.Tx, p SignInProvider, person records.Person, x External, e *iam.Effect,
 ) (m records.Member, refused, err error) {
-	role := p.roleOf(x.Groups)
-	if role == "" {
-		return m, errNoGroup, nil
-	}
-	newcomer := members.Newcomer{Org: p.Org, Person: person.ID, Issuer: p.Issuer, Subject: x.Subject, Email: x.Email}
-	reason, about, err := newcomer.Objection(ctx, tx)
-	if err != nil {
-		return m, nil, err
-	}
-	if reason != "" {
-		e.Detail["recognised_as"] = about
-		return m, errs.E(errs.Denied, "%s", reason), nil
+	refused, err = checkNewcomer(ctx, tx, p, person.ID, x, e)
+	if err != nil || refused != nil {
+		return m, refused, err
 	}
 	now := r.core.Now()
-	m = records.Member{Org: p.Org, Person: person.ID, Name: person.Name, Role: role, Created: now, Expires: now, Provider: p.uid, Provided: true}
+	m = records.Member{Org: p.Org, Person: person.ID, Name: person.Name, Role: p.roleOf(x.Groups), Created: now, Expires: now, Provider: p.uid, Provided: true}
 	return m, nil, members.Insert(ctx, tx, m)
 }
 
-// A NarrowingFunc is told of the belongings that have lost rights because a sign-in has changed their owner's role.
-// It runs in the transaction of the sign-in.
+// checkNewcomer says why x may not get a new membership: they have no role, it would undo an administrator's decision,
+// or they may be a member already. person is "" if they have no account.
+func checkNewcomer(ctx context.Context, tx *store.Tx, p SignInProvider, person string, x External, e *iam.Effect) (refused, err error) {
+	if p.roleOf(x.Groups) == "" {
+		return noGroup(x.Groups), nil
+	}
+	newcomer := members.Newcomer{Org: p.Org, Person: person, Issuer: p.Issuer, Subject: x.Subject, Email: x.Email}
+	reason, about, err := newcomer.Objection(ctx, tx)
+	if err != nil {
+		return nil, err
+	}
+	if reason == "" {
+		return checkNoNamesake(ctx, tx, p.Org, x, e)
+	}
+	e.Detail["recognised_as"] = about
+	refused = errs.E(errs.Denied, "%s", reason)
+	isRestricted, err := isMember(ctx, tx, p.Org, about)
+	if isRestricted {
+		refused = &JoinError{err: refused}
+	}
+	return refused, err
+}
+
+// A NarrowingFunc is told of the belongings that have lost rights because a provider has changed their owner's role or groups.
+// It runs in the transaction of that change.
 type NarrowingFunc func(ctx context.Context, tx *store.Tx, owner records.Member, narrowed []access.Belonging) error
 
 // OnNarrowing sets the NarrowingFunc. No administrator is present at a sign-in, so a warning would reach nobody.
 func (r *Service) OnNarrowing(f NarrowingFunc) { r.narrowed.Store(&f) }
 
 // renewAndReport is renew, and reports the belongings that lose rights by it.
-func (r *Service) renewAndReport(ctx context.Context, tx *store.Tx, p SignInProvider, m *records.Member, given string) (refused, err error) {
+func (r *Service) renewAndReport(
+	ctx context.Context, tx *store.Tx, p SignInProvider, m *records.Member, groups []string, until time.Time,
+) (refused, err error) {
 	report := r.narrowed.Load()
-	if report == nil || given == m.Role {
-		return r.renew(ctx, tx, p, m, given)
+	if report == nil || p.roleOf(groups) == m.Role && narrowedTo(*m, p.devicesOf(groups)) == nil {
+		return r.renew(ctx, tx, p, m, groups, until)
 	}
 	watch, err := r.access.WatchRights(ctx, tx, m.Org, m.Principal())
 	if err != nil {
 		return nil, err
 	}
-	refused, err = r.renew(ctx, tx, p, m, given)
+	refused, err = r.renew(ctx, tx, p, m, groups, until)
 	if err != nil {
 		return nil, err
 	}
@@ -134,11 +195,12 @@ func (r *Service) renewAndReport(ctx context.Context, tx *store.Tx, p SignInProv
 	return refused, (*report)(ctx, tx, *m, narrowed)
 }
 
-// renew stores that a provider gives m a role as of now; "" means no role. The result refused says why m then has no role.
-func (r *Service) renew(ctx context.Context, tx *store.Tx, p SignInProvider, m *records.Member, given string) (refused, err error) {
+// renew stores what p gives m for their groups there, up to the time until. The result refused says why m then has no role.
+func (r *Service) renew(ctx context.Context, tx *store.Tx, p SignInProvider, m *records.Member, groups []string, until time.Time) (refused, err error) {
+	given := p.roleOf(groups)
 	if given == "" {
 		lapse(m, r.core.Now())
-		return errNoGroup, records.UpdateMember(ctx, tx, *m)
+		return noGroup(groups), records.UpdateMember(ctx, tx, *m)
 	}
 	isNeeded, err := r.isLastOwner(ctx, tx, *m)
 	if err != nil || isNeeded {
@@ -155,10 +217,10 @@ func (r *Service) renew(ctx context.Context, tx *store.Tx, p SignInProvider, m *
 			"ask them to change your role", given, m.Terms.RoleLimit)
 		return refused, records.UpdateMember(ctx, tx, *m)
 	}
-	m.Role = role
-	m.Terms.ProviderUntil = r.core.Now().Add(time.Duration(p.Days) * 24 * time.Hour)
+	*m = members.OnProviderLimit(*m, p.devicesOf(groups))
+	m.Role, m.Terms.ProviderUntil = role, until
 	m.Expires = m.Terms.Expires()
-	return nil, records.UpdateMember(ctx, tx, *m)
+	return nil, members.Update(ctx, tx, *m)
 }
 
 // isLastOwner reports whether m is an owner without an end date, and all such owners of the organisation come
@@ -185,18 +247,24 @@ func lapse(m *records.Member, now time.Time) {
 // noteClaims stores the groups, the address and the name that a provider asserts for m. The address is stored with the membership.
 // If it were stored with the account, one organisation's provider could take an address from a person in another organisation.
 func noteClaims(ctx context.Context, tx *store.Tx, m records.Member, x External, e *iam.Effect) error {
-	groups, err := json.Marshal(x.Groups)
-	if err != nil {
-		return fmt.Errorf("encode groups: %w", err)
-	}
-	const setGroups = `UPDATE member SET provider_groups = $3 WHERE org = $1 AND person = $2`
-	if err := sealed.Exec(ctx, tx, setGroups, m.Org, m.Person, sealed.MemberGroups.Arg(string(groups), m.Org, m.Person)); err != nil {
-		return fmt.Errorf("store groups: %w", err)
+	if err := noteGroups(ctx, tx, m, x.Groups); err != nil {
+		return err
 	}
 	if err := noteAddress(ctx, tx, m, x, e); err != nil {
 		return err
 	}
 	return noteName(ctx, tx, m, shortName(x.Name), e)
+}
+
+// noteGroups stores m's groups at their provider, for lastGroups.
+func noteGroups(ctx context.Context, tx *store.Tx, m records.Member, groups []string) error {
+	text, err := json.Marshal(groups)
+	if err != nil {
+		return fmt.Errorf("encode groups: %w", err)
+	}
+	const q = `UPDATE member SET provider_groups = $3 WHERE org = $1 AND person = $2`
+	err = sealed.Exec(ctx, tx, q, m.Org, m.Person, sealed.MemberGroups.Arg(string(text), m.Org, m.Person))
+	return errs.While("store groups", err)
 }
 
 // noteAddress keeps an address that is not verified only as a hash, by which a leaver is recognised.
@@ -229,7 +297,7 @@ func noteName(ctx context.Context, tx *store.Tx, m records.Member, name string, 
 	return errs.While("rename person", err)
 }
 
-// lastGroups returns the groups that m had at their latest sign-in. known is false if that was before format 19.
+// lastGroups returns the groups that m had in their provider's latest answer. known is false if that was before format 19.
 func lastGroups(ctx context.Context, tx *store.Tx, m records.Member) (groups []string, known bool, err error) {
 	var text string
 	row := sealed.QueryRow(ctx, tx, `SELECT provider_groups FROM member WHERE org = $1 AND person = $2`, m.Org, m.Person)
@@ -246,4 +314,13 @@ func (r *Service) ProvidedEmail(ctx context.Context, a iam.Actor) (string, error
 	return store.Read(iam.ForOrg(ctx, a.Within), r.core, func(tx *store.Tx) (string, error) {
 		return records.ConfirmedEmail(ctx, tx, a.Within, records.Person{ID: a.Principal.ID})
 	})
+}
+
+// WithoutAddress counts the members from a provider who have no address that alarms and reports can be mailed to.
+// It is for the server's own work, and checks no permission.
+func (r *Service) WithoutAddress(ctx context.Context, org auth.OrgID, provider string) (int, error) {
+	const q = `SELECT COUNT(*) FROM member m JOIN person p ON p.id = m.person JOIN sign_in_provider v ON v.uid = m.provider
+		WHERE m.org = $1 AND v.name = $2 AND NOT v.disabled AND m.address = '' AND NOT p.confirmed AND (m.expires_at = 0 OR m.expires_at > $3)`
+	n, err := store.Value[int](iam.ForOrg(ctx, org), r.core, q, org, provider, r.core.Now().UnixMicro())
+	return n, errs.While("count members without an address", err)
 }

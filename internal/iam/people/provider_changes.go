@@ -31,7 +31,7 @@ func (r *Service) PutSignInProvider(ctx context.Context, a iam.Actor, p SignInPr
 	}
 	err = r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
 		e := iam.Effect{Org: p.Org, Action: "sign-in-provider.update", Target: p.Name}
-		old, err := replacedProvider(ctx, tx, h, p)
+		old, err := replacedProvider(ctx, tx, h, &p)
 		if err != nil {
 			return e, err
 		}
@@ -55,19 +55,21 @@ func (r *Service) PutSignInProvider(ctx context.Context, a iam.Actor, p SignInPr
 	return p, nil
 }
 
-// replacedProvider returns the provider that p would replace, or the zero value, if h may store p.
-func replacedProvider(ctx context.Context, tx *store.Tx, h rbac.Holder, p SignInProvider) (SignInProvider, error) {
+// replacedProvider returns the provider that p would replace, or the zero value, if h may store p. It completes p's limits.
+func replacedProvider(ctx context.Context, tx *store.Tx, h rbac.Holder, p *SignInProvider) (SignInProvider, error) {
+	old, err := readProvider(ctx, tx, p.Org, p.Name)
+	isNew := err != nil && errs.CodeOf(err) == errs.NotFound
+	if err != nil && !isNew {
+		return old, err
+	}
+	p.keepLimits(old)
 	if err := p.mayGive(ctx, tx, h); err != nil {
 		return SignInProvider{}, err
 	}
-	old, err := readProvider(ctx, tx, p.Org, p.Name)
-	if err != nil && errs.CodeOf(err) == errs.NotFound {
+	if isNew {
 		return SignInProvider{}, iam.CheckRoom(ctx, tx, p.Org, "sign_in_provider", maxProviders)
 	}
-	if err != nil {
-		return old, err
-	}
-	if err := old.mayGive(ctx, tx, h); err != nil {
+	if err := old.mayReplace(ctx, tx, h); err != nil {
 		return old, err
 	}
 	if old.Issuer == p.Issuer {
@@ -104,6 +106,11 @@ func (r *Service) storeProvider(ctx context.Context, tx *store.Tx, a iam.Actor, 
 	if err := r.applyLosses(ctx, tx, old, p, losses, e); err != nil {
 		return err
 	}
+	if p.Issuer != old.Issuer || p.ClientID != old.ClientID { // the provider would refuse them, which would look like a refusal of each person
+		if err := store.Exec(ctx, tx, `UPDATE sign_in_subject SET refresh_token = NULL WHERE provider = $1`, p.uid); err != nil {
+			return fmt.Errorf("delete refresh tokens: %w", err)
+		}
+	}
 	return insertProvider(ctx, tx, p)
 }
 
@@ -117,7 +124,7 @@ func (r *Service) PreviewSignInProvider(ctx context.Context, a iam.Actor, p Sign
 		return nil, err
 	}
 	return store.Read(store.ForAll(ctx), r.core, func(tx *store.Tx) ([]Loss, error) {
-		old, err := replacedProvider(ctx, tx, h, p)
+		old, err := replacedProvider(ctx, tx, h, &p)
 		if err != nil {
 			return nil, err
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -19,6 +20,7 @@ import (
 const (
 	LosesSessions   = "sessions"   // they must sign in again, but their belongings keep running
 	LosesRole       = "role"       // they get a lower one
+	LosesDevices    = "devices"    // they keep their role, on fewer groups of devices
 	LosesUntilLogin = "lapses"     // all access, until the provider vouches for them again
 	LosesAccess     = "access"     // the same, and their groups will not let them in
 	LosesMembership = "membership" // for good; a new provider makes a new account
@@ -37,7 +39,8 @@ type Loss struct {
 	// KnownTokens names the API keys that go on working, and whose tokens they were shown. It is for those who are removed.
 	KnownTokens string
 
-	providerRole string // the one that their groups stand for afterwards, with LosesRole
+	providerRole string          // the one that their groups stand for afterwards, with LosesRole
+	narrowed     *records.Member // they afterwards, if they lose groups of devices
 }
 
 // String describes the loss in a sentence.
@@ -48,6 +51,8 @@ func (l Loss) String() string {
 		return l.Member.Name + " must sign in again"
 	case LosesRole:
 		text = fmt.Sprintf("gets the role %q instead of %q", l.Role, l.Member.Role)
+	case LosesDevices:
+		text = "keeps their role"
 	case LosesUntilLogin:
 		text = "loses access until they sign in again"
 	case LosesAccess:
@@ -57,16 +62,19 @@ func (l Loss) String() string {
 	case LosesReturn:
 		text = "is removed, and stays out until readmitted, as they are " + restriction(l.Member)
 	}
+	if l.narrowed != nil {
+		text += ", only for the groups [" + strings.Join(l.narrowed.Groups, " ") + "]"
+	}
 	text = l.Member.Name + " " + text
 	switch {
 	case l.Things == "":
-	case l.Kind == LosesRole:
+	case l.Kind == LosesRole || l.Kind == LosesDevices:
 		text += "; this narrows: " + l.Things
 	default:
 		text += "; this stops: " + l.Things
 	}
 	if l.KnownTokens != "" {
-		text += "; replace the tokens that they know with keepmq app rotate: " + l.KnownTokens
+		text += "; replace the tokens that they know: " + l.KnownTokens
 	}
 	return text
 }
@@ -76,6 +84,8 @@ func restriction(m records.Member) string {
 	switch {
 	case m.Disabled || m.AccountDisabled:
 		return "suspended"
+	case m.Terms.Invited:
+		return "bound by an invitation"
 	case m.Limited:
 		return "limited to groups"
 	case m.Terms.RoleLimit != "":
@@ -150,11 +160,11 @@ func losesFactors(old, p SignInProvider) bool {
 	return slices.ContainsFunc(old.SecondFactor, func(method string) bool { return !slices.Contains(p.SecondFactor, method) })
 }
 
-// lossByMapping returns m's loss from a changed mapping of groups to roles. A higher role is given only at their
-// next sign-in, since they may have left the group meanwhile.
+// lossByMapping returns m's loss from a changed mapping of groups to roles. A higher role, or more devices, are given only
+// with the provider's next answer, since they may have left the group meanwhile.
 func lossByMapping(ctx context.Context, tx *store.Tx, old, p SignInProvider, m records.Member) (Loss, error) {
 	loss := Loss{Member: m}
-	if slices.Equal(old.Roles, p.Roles) {
+	if sameRoles(old.Roles, p.Roles) {
 		return loss, nil
 	}
 	groups, known, err := lastGroups(ctx, tx, m)
@@ -162,7 +172,8 @@ func lossByMapping(ctx context.Context, tx *store.Tx, old, p SignInProvider, m r
 		return loss, err
 	}
 	if !known {
-		if !keepsRole(old.Roles, p.Roles, m.Terms.ProviderRole) {
+		limits := func(g GroupRole) bool { return g.Role == m.Terms.ProviderRole && len(g.Groups) > 0 }
+		if !keepsRole(old.Roles, p.Roles, m.Terms.ProviderRole) || slices.ContainsFunc(p.Roles, limits) {
 			loss.Kind = LosesUntilLogin
 		}
 		return loss, nil
@@ -172,9 +183,19 @@ func lossByMapping(ctx context.Context, tx *store.Tx, old, p SignInProvider, m r
 		loss.Kind = LosesAccess
 		return loss, nil
 	}
+	if m.Terms.Invited {
+		return loss, nil
+	}
+	loss.narrowed = narrowedTo(m, p.devicesOf(groups))
 	isNoLower, err := records.RoleIncludes(ctx, tx, m.Org, given, m.Terms.ProviderRole)
-	if err != nil || isNoLower {
+	if err != nil {
 		return loss, err
+	}
+	if isNoLower {
+		if loss.narrowed != nil {
+			loss.Kind = LosesDevices
+		}
+		return loss, nil
 	}
 	loss.providerRole = given
 	if loss.Role, err = members.RoleOnTerms(ctx, tx, m, given); err != nil {
@@ -183,13 +204,29 @@ func lossByMapping(ctx context.Context, tx *store.Tx, old, p SignInProvider, m r
 	isLower, err := records.RoleIncludes(ctx, tx, m.Org, m.Terms.ProviderRole, given)
 	switch {
 	case loss.Role == "":
-		loss.Kind = LosesAccess
+		loss.Kind, loss.narrowed = LosesAccess, nil
 	case !isLower:
-		loss.Kind = LosesUntilLogin
+		loss.Kind, loss.narrowed = LosesUntilLogin, nil
 	default:
 		loss.Kind = LosesRole
 	}
 	return loss, err
+}
+
+// narrowedTo returns m without the groups of devices that their provider no longer gives, or nil if they lose none.
+func narrowedTo(m records.Member, given []string) *records.Member {
+	after := members.OnProviderLimit(m, given)
+	if !after.Limited {
+		return nil
+	}
+	if !m.Limited {
+		return &after
+	}
+	after.Groups = slices.DeleteFunc(slices.Clone(after.Groups), func(group string) bool { return !slices.Contains(m.Groups, group) })
+	if len(after.Groups) == len(m.Groups) {
+		return nil
+	}
+	return &after
 }
 
 // keepsRole reports whether everybody to whom old gave a role gets it from changed too, whatever other groups they are in.
@@ -216,7 +253,7 @@ func keepsRole(old, changed []GroupRole, role string) bool {
 		}
 	}
 	// Otherwise an administrator had set the role, and any entry may be theirs.
-	return isMapped || len(changed) >= len(old) && slices.Equal(changed[:len(old)], old)
+	return isMapped || len(changed) >= len(old) && sameRoles(changed[:len(old)], old)
 }
 
 // lossesByDeletion returns what the members of p lose if it is deleted.
@@ -261,18 +298,29 @@ func (r *Service) applyLosses(ctx context.Context, tx *store.Tx, old, p SignInPr
 
 func applyLoss(ctx context.Context, tx *store.Tx, loss Loss, now time.Time) error {
 	m := loss.Member
+	if loss.narrowed != nil {
+		m = *loss.narrowed
+	}
 	switch loss.Kind {
 	case LosesSessions:
 		return nil
+	case LosesDevices:
+		return members.Update(ctx, tx, m)
 	case LosesRole:
 		m.Role, m.Terms.ProviderRole = loss.Role, loss.providerRole
-		return records.UpdateMember(ctx, tx, m)
+		return members.Update(ctx, tx, m)
 	}
-	lapse(&m, now)
-	if err := store.Exec(ctx, tx, `DELETE FROM person_session WHERE person = $1 AND provider = $2`, m.Person, m.Provider); err != nil {
+	return shutOut(ctx, tx, &m, now)
+}
+
+// shutOut ends the sessions of a member from a provider, and their membership until the provider signs them in again.
+func shutOut(ctx context.Context, tx *store.Tx, m *records.Member, now time.Time) error {
+	lapse(m, now)
+	const q = `DELETE FROM person_session WHERE person = $1 AND within = $2 AND provider <> ''`
+	if err := store.Exec(ctx, tx, q, m.Person, m.Org); err != nil {
 		return fmt.Errorf("end sessions: %w", err)
 	}
-	return records.UpdateMember(ctx, tx, m)
+	return records.UpdateMember(ctx, tx, *m)
 }
 
 func peopleIn(losses []Loss) []string {
@@ -298,7 +346,7 @@ func (r *Service) describe(ctx context.Context, tx *store.Tx, a iam.Actor, h rba
 		m := loss.Member
 		isRemoved := loss.Kind == LosesMembership || loss.Kind == LosesReturn
 		hasAccess := m.State(r.core.Now()) == records.MemberEnabled
-		if !isRemoved && !hasAccess || loss.Kind == LosesRole && loss.Role == m.Role {
+		if !isRemoved && !hasAccess || loss.Kind == LosesRole && loss.Role == m.Role && loss.narrowed == nil {
 			continue
 		}
 		var running, seen []access.Belonging

@@ -104,7 +104,7 @@ func (r *Service) issueReset(ctx context.Context, a iam.Actor, l ResetLink) (Res
 	l.Code = tokens.NewToken()
 	l.Expires = r.core.Now().Add(ResetLife)
 	err := r.core.ChangeMany(store.ForAll(ctx), a, func(tx *store.Tx) ([]iam.Effect, error) {
-		if err := mayChangeFactors(ctx, tx, a); err != nil {
+		if err := checkVerified(ctx, tx, a); err != nil {
 			return nil, err
 		}
 		p, err := r.checkResetLink(ctx, tx, l)

@@ -30,6 +30,7 @@ var Resources = []resource.Resource{{
 		session.verify signin signin.ask_code signin.new_device signin.refuse signin.refused signout`,
 	Opens: []resource.Opening{
 		{Kind: "person", Actions: "signin.code", Containment: resource.OwnSteps},
+		{Kind: "single-sign-on", Actions: "signin.join", Containment: resource.Review},
 		{Kind: "second-factor", Actions: "factor.create recovery.create", Containment: resource.Review},
 	},
 	Decisions: []decision.Rule{
@@ -108,6 +109,8 @@ var Resources = []resource.Resource{{
 	Decisions: []decision.Rule{
 		{Table: "sign_in_provider", Key: "name uid", Follow: "groups_claim roles second_factor days", Restrict: "disabled",
 			Deleted: decision.Disable, Noun: "sign-in provider", Label: "name"},
+		// A provider may accept only its latest refresh token, and would take an older one for theft. An ended join stays ended.
+		{Table: "sign_in_subject", Key: "provider subject", Identity: "person", Follow: "refresh_token"},
 	},
 	Tables: resource.Tables{Org: "sign_in_provider sign_in_subject"},
 	References: []resource.Reference{

@@ -145,6 +145,7 @@ func (r *Service) Session(ctx context.Context, token secret.String, address stri
 	}
 	a := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: p.ID}, Admin: p.Admin, Address: address, Session: s.ID, Verified: s.Verified,
 		Provider: s.Provider, Within: s.Within, Expires: s.Expires}
+	a.Admin = a.Admin && s.Provider == "" // an organisation's provider gives nothing beyond that organisation
 	if err := r.access.UnlockedActor(ctx, a, ""); err != nil {
 		if errs.CodeOf(err) == errs.Denied {
 			r.refusals.NoteRefusal(refusals.NotedRefusal{Class: refusals.RefusedRule, Who: a.Principal.String(), Address: address})

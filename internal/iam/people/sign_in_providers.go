@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/oidc"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -32,7 +34,8 @@ const (
 // A SignInProvider is an OpenID Connect provider through which people sign in to
 // one organisation. What they may do there follows from their groups at the
 // provider, and only in sessions that came from it: a provider can give nobody
-// anything in another organisation, nor take over an account that there is.
+// anything in another organisation, nor take over an account that there is. See join.go for a
+// person who has an account already.
 type SignInProvider struct {
 	Org          auth.OrgID
 	Name         string
@@ -51,11 +54,59 @@ type SignInProvider struct {
 	sealed []byte // the client's secret; empty: it has none
 }
 
-// A GroupRole says which role a group of a provider stands for. Of several the
-// first that somebody is in counts.
+// A GroupRole says which role a group of a provider stands for, and on which devices. Of several the
+// first that somebody is in gives the role.
 type GroupRole struct {
-	Group string `json:"group"`
-	Role  string `json:"role"`
+	Group  string   `json:"group"`
+	Role   string   `json:"role"`
+	Groups []string `json:"groups,omitempty"` // of devices; none: all devices
+	// AllDevices lifts the limit that the stored provider has for Group. Without it, an entry that names no Groups keeps that limit.
+	AllDevices bool `json:"-"`
+}
+
+// ParseGroupRole reads GROUP=ROLE, GROUP=ROLE@DEVICE-GROUP,... or GROUP=ROLE@*, which is for all devices.
+func ParseGroupRole(text string) (g GroupRole, ok bool) {
+	i := strings.LastIndexByte(text, '=') // LDAP group names contain "="
+	if i < 0 {
+		return g, false
+	}
+	role, devices, isLimited := strings.Cut(text[i+1:], "@")
+	g = GroupRole{Group: strings.TrimSpace(text[:i]), Role: strings.TrimSpace(role), AllDevices: strings.TrimSpace(devices) == "*"}
+	if !isLimited || g.AllDevices {
+		return g, true
+	}
+	g.Groups = strings.Fields(strings.ReplaceAll(devices, ",", " "))
+	return g, len(g.Groups) > 0
+}
+
+// String returns g as ParseGroupRole reads it.
+func (g GroupRole) String() string {
+	if len(g.Groups) == 0 {
+		return g.Group + "=" + g.Role
+	}
+	return g.Group + "=" + g.Role + "@" + strings.Join(g.Groups, ",")
+}
+
+func sameRoles(a, b []GroupRole) bool {
+	return slices.EqualFunc(a, b, func(x, y GroupRole) bool {
+		return x.Group == y.Group && x.Role == y.Role && slices.Equal(x.Groups, y.Groups)
+	})
+}
+
+// keepLimits gives the entries of p that do not say on which devices the limit that they have in old.
+func (p *SignInProvider) keepLimits(old SignInProvider) {
+	p.Roles = slices.Clone(p.Roles)
+	for i, g := range p.Roles {
+		before := slices.IndexFunc(old.Roles, func(x GroupRole) bool { return x.Group == g.Group })
+		if len(g.Groups) == 0 && !g.AllDevices && before >= 0 {
+			p.Roles[i].Groups = old.Roles[before].Groups
+		}
+	}
+}
+
+// Endpoint returns what package oidc needs to speak to p. key is the client's secret.
+func (p *SignInProvider) Endpoint(key secret.String) oidc.Provider {
+	return oidc.Provider{Issuer: p.Issuer, ClientID: p.ClientID, Secret: key, Scopes: p.Scopes, GroupsClaim: p.GroupsClaim}
 }
 
 const providerColumns = `org, name, uid, issuer, client_id, sealed_secret, scopes, groups_claim, roles, second_factor, days, disabled, created_at, changed_at`
@@ -121,6 +172,9 @@ func (p *SignInProvider) check() error {
 			bad.Add(errs.E(errs.Invalid, "roles: a group must not be empty"))
 		}
 		bad.Add(iam.CheckText("roles: group", g.Group, 300))
+		if g.AllDevices && len(g.Groups) > 0 {
+			bad.Add(errs.E(errs.Invalid, "roles: %q has both groups and all_devices; choose one", iam.Clip(g.Group)))
+		}
 	}
 	return bad.Err()
 }
@@ -128,7 +182,7 @@ func (p *SignInProvider) check() error {
 func (p *SignInProvider) detail() map[string]any {
 	roles := make([]string, 0, len(p.Roles))
 	for _, g := range p.Roles {
-		roles = append(roles, g.Group+" is "+g.Role)
+		roles = append(roles, g.Group+" is "+strings.TrimPrefix(g.String(), g.Group+"="))
 	}
 	return map[string]any{"issuer": p.Issuer, "client_id": p.ClientID, "groups_claim": p.GroupsClaim, "roles": strings.Join(roles, ", "),
 		"second_factor": strings.Join(p.SecondFactor, " "), "days": p.Days, "disabled": p.Disabled, "secret": p.HasSecret()}
@@ -137,7 +191,7 @@ func (p *SignInProvider) detail() map[string]any {
 // mayGive checks that whoever has h has all the rights that p gives to anybody.
 func (p *SignInProvider) mayGive(ctx context.Context, tx *store.Tx, h rbac.Holder) error {
 	for _, g := range p.Roles {
-		rights, err := members.Given(ctx, tx, p.Org, g.Role, false, nil)
+		rights, err := members.Given(ctx, tx, p.Org, g.Role, len(g.Groups) > 0, g.Groups)
 		if err == nil {
 			err = members.Within(h, rights)
 		}
@@ -148,11 +202,21 @@ func (p *SignInProvider) mayGive(ctx context.Context, tx *store.Tx, h rbac.Holde
 	return nil
 }
 
+// mayReplace checks that whoever has h may change p. It does not look at p's groups of devices, so that one
+// which a restore has left missing can be taken out.
+func (p *SignInProvider) mayReplace(ctx context.Context, tx *store.Tx, h rbac.Holder) error {
+	roles := SignInProvider{Org: p.Org}
+	for _, g := range p.Roles {
+		roles.Roles = append(roles.Roles, GroupRole{Role: g.Role})
+	}
+	return roles.mayGive(ctx, tx, h)
+}
+
 // same reports whether those that p let in would be let in by q with the same
 // rights.
 func (p *SignInProvider) same(q SignInProvider) bool {
 	return p.Issuer == q.Issuer && p.ClientID == q.ClientID && p.GroupsClaim == q.GroupsClaim && p.Disabled == q.Disabled &&
-		slices.Equal(p.Roles, q.Roles) && slices.Equal(p.SecondFactor, q.SecondFactor)
+		sameRoles(p.Roles, q.Roles) && slices.Equal(p.SecondFactor, q.SecondFactor)
 }
 
 func insertProvider(ctx context.Context, tx *store.Tx, p SignInProvider) error {

@@ -51,3 +51,49 @@ func DropUses(ctx context.Context, tx *store.Tx, p auth.Principal) error {
 	}
 	return errs.While("delete uses of token", err)
 }
+
+// EndPreviousToken ends the token that a rotation with an overlap has left valid.
+func EndPreviousToken(ctx context.Context, tx *store.Tx, p auth.Principal) error {
+	table, where, args := TokenRow(p)
+	err := store.Exec(ctx, tx, `UPDATE `+table+` SET old_hash = NULL, old_scram = NULL, old_until = 0 WHERE `+where, args...)
+	return errs.While("end previous token", err)
+}
+
+// A TokenOrigin is what a device's row says about who was shown its tokens.
+type TokenOrigin struct {
+	version       int
+	previousUntil time.Time
+	maker         auth.Principal
+	firstIsHidden bool // the device has registered itself, so nobody saw its first token
+}
+
+// TokenOriginColumns are the columns of a TokenOrigin, for a row d of device.
+const TokenOriginColumns = `d.token_version, CASE WHEN d.old_hash IS NULL THEN 0 ELSE d.old_until END, d.maker_kind, d.maker,
+	d.sighted OR d.uid IN (SELECT uid FROM enrolment_batch_device WHERE org = $1)`
+
+// Fields returns where to scan TokenOriginColumns.
+func (t *TokenOrigin) Fields() []any {
+	return []any{&t.version, store.Time(&t.previousUntil), &t.maker.Kind, &t.maker.ID, &t.firstIsHidden}
+}
+
+// HasOverlap reports whether the previous token is still valid.
+func (t TokenOrigin) HasOverlap(now time.Time) bool { return now.Before(t.previousUntil) }
+
+// ShownTo returns who got the present token and, if there was one, the previous token. rotatedBy has the actors of the device's
+// audit records device.rotate, the latest first. The zero Principal stands for somebody whom the audit log no longer names.
+func (t TokenOrigin) ShownTo(rotatedBy []string) []auth.Principal {
+	var all []auth.Principal
+	for back := range min(t.version, 2) {
+		switch isFirst := back == t.version-1; {
+		case isFirst && t.firstIsHidden:
+			all = append(all, auth.Principal{Kind: auth.System})
+		case isFirst:
+			all = append(all, t.maker)
+		case back < len(rotatedBy):
+			all = append(all, ParseLogged(rotatedBy[back]))
+		default:
+			all = append(all, auth.Principal{})
+		}
+	}
+	return all
+}

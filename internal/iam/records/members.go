@@ -53,6 +53,12 @@ type Terms struct {
 	ProviderUntil time.Time // when the membership lapses without another sign-in
 	RoleLimit     string    // the lower role that an administrator has set; empty: none
 	End           time.Time // the end that an administrator has set; zero: none
+
+	ProviderLimit string // the groups of devices that the provider gives, with spaces between them; empty: all devices
+	OwnLimit      bool   // an administrator has chosen the member's groups, and the provider can only take from them
+	// Invited says that the member has accepted an invitation. Administrators then decide the role and the groups, and the
+	// provider only whether the membership goes on.
+	Invited bool
 }
 
 // Expires returns when a membership on these terms ends; zero: never.
@@ -101,6 +107,7 @@ func (m Member) State(now time.Time) string {
 // MemberColumns lists the columns of one member, in the order ScanRow reads them.
 const MemberColumns = `m.org, m.person, p.name, COALESCE(NULLIF(p.sealed_email, ''), p.email), p.confirmed, m.address, p.disabled,
 	m.role, m.limited, m.disabled, m.expires_at, m.created_at, m.provider, m.provider_role, m.provider_until, m.role_limit, m.ends_at,
+	m.provider_limit, m.own_limit, m.invited,
 	(EXISTS (SELECT 1 FROM person_totp f WHERE f.person = p.id AND f.confirmed) OR EXISTS (SELECT 1 FROM person_passkey k WHERE k.person = p.id))`
 
 // ScanRow reads the value from a database row.
@@ -110,7 +117,8 @@ func (m *Member) ScanRow(row store.Scanner) error {
 	err := row.Scan(&m.Org, &m.Person, sealed.PersonName.Into(&m.Name, &m.Person), sealed.PersonEmail.Into(&own, &m.Person), &confirmed,
 		sealed.MemberAddress.Into(&address, &m.Org, &m.Person), &m.AccountDisabled,
 		&m.Role, &m.Limited, &m.Disabled, store.Time(&m.Expires), store.UnixTime(&m.Created), &m.Provider,
-		&m.Terms.ProviderRole, store.Time(&m.Terms.ProviderUntil), &m.Terms.RoleLimit, store.Time(&m.Terms.End), &m.SecondFactor)
+		&m.Terms.ProviderRole, store.Time(&m.Terms.ProviderUntil), &m.Terms.RoleLimit, store.Time(&m.Terms.End),
+		&m.Terms.ProviderLimit, &m.Terms.OwnLimit, &m.Terms.Invited, &m.SecondFactor)
 	m.Provided = m.Provider != ""
 	if m.Provided && m.Terms.ProviderRole == "" { // their latest sign-in was before format 19
 		m.Terms.ProviderRole, m.Terms.ProviderUntil = m.Role, m.Expires
@@ -180,8 +188,10 @@ func (m Member) Detail() map[string]any {
 // UpdateMember stores the role, the limit to groups, the suspension, the end and the terms of m.
 func UpdateMember(ctx context.Context, tx *store.Tx, m Member) error {
 	const q = `UPDATE member SET role = $3, limited = $4, disabled = $5, expires_at = $6,
-		provider_role = $7, provider_until = $8, role_limit = $9, ends_at = $10 WHERE org = $1 AND person = $2`
+		provider_role = $7, provider_until = $8, role_limit = $9, ends_at = $10, provider_limit = $11, own_limit = $12, invited = $13
+		WHERE org = $1 AND person = $2`
 	err := store.Exec(ctx, tx, q, m.Org, m.Person, m.Role, m.Limited, m.Disabled, store.MicrosOrZero(m.Expires),
-		m.Terms.ProviderRole, store.MicrosOrZero(m.Terms.ProviderUntil), m.Terms.RoleLimit, store.MicrosOrZero(m.Terms.End))
+		m.Terms.ProviderRole, store.MicrosOrZero(m.Terms.ProviderUntil), m.Terms.RoleLimit, store.MicrosOrZero(m.Terms.End),
+		m.Terms.ProviderLimit, m.Terms.OwnLimit, m.Terms.Invited)
 	return errs.While("update member", err)
 }

@@ -157,7 +157,8 @@ func (s *Service) Watch(ctx context.Context, traffic func() iter.Seq2[auth.Princ
 	}
 	recheck := func(ctx context.Context) error {
 		return errors.Join(s.Recheck(ctx, stillFails, "authority.list", "issuer.keys", "login.unavailable"),
-			s.Recheck(ctx, s.stillDisabled, "webhook.gone"), s.Recheck(ctx, s.providerInUse, providerRule))
+			s.Recheck(ctx, s.stillDisabled, "webhook.gone"), s.Recheck(ctx, s.providerInUse, providerRule, providerCheckRule),
+			s.Recheck(ctx, s.addressesMissing, providerAddressRule))
 	}
 	const dropsFailure = "cannot raise an alert about dropped messages"
 	newDrops := func(ctx context.Context) error { return s.raiseDrops(ctx, false) }

@@ -267,8 +267,12 @@ func (g triggers) applies(row string, deleted bool) string {
 // A restore takes decisions from after its backup. It has the later generations of the installation's key, and not of an organisation's.
 func TestSealedValuesInTheJournalHaveTheInstallationsKey(t *testing.T) {
 	for _, c := range sealed.Columns {
+		name := c.Name
+		if c.Hashed { // the column of that name has only the hash
+			name = "sealed_" + name
+		}
 		inJournal := slices.ContainsFunc(catalog.Decisions, func(r decision.Rule) bool {
-			return r.Table == c.Table && slices.Contains(r.Columns(), c.Name)
+			return r.Table == c.Table && slices.Contains(r.Columns(), name)
 		})
 		if c.Row[0] == "org" && c.InJournal != inJournal {
 			t.Errorf("%s: InJournal must be %v", c, inJournal)

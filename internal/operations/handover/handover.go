@@ -10,6 +10,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
@@ -35,7 +36,9 @@ type Service struct {
 // A Request asks for a hand-over.
 type Request struct {
 	devices.NewHandover
-	DryRun bool
+	// KeepCredentials lets the device's credentials go on working, even if the former customer has issued them.
+	KeepCredentials bool
+	DryRun          bool
 }
 
 // A Result says what a Request has done, or in a dry run would do.
@@ -50,6 +53,9 @@ func (s *Service) HandOver(ctx context.Context, a iam.Actor, org auth.OrgID, r R
 	if err := s.Registry.Devices.MayHandOver(ctx, a, org); err != nil {
 		return result, err
 	}
+	if r.NewCredentials && r.KeepCredentials {
+		return result, errs.E(errs.Invalid, "new_credentials and keep_credentials exclude each other; choose one")
+	}
 	ctx = iam.ForOrg(ctx, org)
 	result.Device, err = s.Registry.Devices.Device(ctx, a, org, r.Device.Type, r.Device.ID)
 	if err != nil {
@@ -63,11 +69,22 @@ func (s *Service) HandOver(ctx context.Context, a iam.Actor, org auth.OrgID, r R
 	if err != nil {
 		return result, iam.Outage.Wrap(err)
 	}
+	needsChoice := false
+	if !r.NewCredentials && !r.KeepCredentials {
+		needsChoice, err = s.Registry.Credentials.KnownToCustomer(ctx, a, result.Device)
+		if err != nil {
+			return result, err
+		}
+	}
 	revokes := r.NewCredentials && (certified || outside)
-	if r.DryRun || revokes { // a hand-over that is refused must not cost the device its certificates
+	if r.DryRun || revokes || needsChoice { // a hand-over that is refused must not cost the device its certificates
 		if err := s.rehearse(ctx, a, r, &result); err != nil {
 			return Result{}, err
 		}
+	}
+	if needsChoice && !result.Repeated {
+		return Result{}, errs.E(errs.Conflict, "credentials: the former customer may have issued a token or a certificate of %s that still works; "+
+			"replace them all with --new-credentials, or let them go on working with --keep-credentials", result.Device.Name())
 	}
 	if !r.DryRun {
 		if err := s.carryOut(ctx, a, r, revokes, &result); err != nil {

@@ -66,9 +66,9 @@ var Resources = []resource.Resource{{
 	Subject: "artifacts",
 	Routes:  "org/artifact-tokens",
 	Actions: "artifact_token.delete",
-	Opens:   []resource.Opening{{Kind: "download-token", Actions: "artifact_token.create", Containment: resource.Stop}},
+	Opens:   []resource.Opening{{Kind: "download-token", Actions: "artifact_token.create artifact_token.rotate", Containment: resource.Stop}},
 	Decisions: []decision.Rule{
-		{Table: "artifact_token", Key: "id", Follow: "downloads", Until: "expires_at"},
+		{Table: "artifact_token", Key: "id", Follow: "hash downloads", Until: "expires_at"},
 	},
 	Tables: resource.Tables{Org: "artifact_token"},
 	References: []resource.Reference{

@@ -14,8 +14,11 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/audit"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -24,7 +27,7 @@ const maxTokens = 1000 // of an organisation
 // TokenTerms are the limits of a download token.
 type TokenTerms struct {
 	Label        string    `json:"label,omitempty" doc:"Who or what it is for."`
-	Names        string    `json:"names,omitempty" minLength:"1" doc:"Comma-separated patterns, such as firmware or pump-*@2.*. Default: all."`
+	Names        string    `json:"names,omitempty" minLength:"1" doc:"Comma-separated patterns, such as firmware or pump-*@2.*; * is all. Required, except with gateway."`
 	MaxDownloads int64     `json:"max_downloads,omitempty" doc:"0 or absent: any number."`
 	Expires      time.Time `json:"expires,omitzero" doc:"Default: never."`
 	Gateway      bool      `json:"gateway,omitempty" doc:"A hawkBit gateway token: it acts for devices, and gets only what rollouts offer them."`
@@ -58,6 +61,8 @@ func (t TokenTerms) check(now time.Time) error {
 		}
 	}
 	switch {
+	case !t.Gateway && (t.Names == "" || len(t.patterns()) == 0):
+		return errs.E(errs.Invalid, "names must say which files the token opens, such as firmware or pump-*@2.*; for all files, give *")
 	case t.MaxDownloads < 0:
 		return errs.E(errs.Invalid, "downloads must be 1 or more, or left out")
 	case !t.Expires.IsZero() && (!t.Expires.After(now) || t.Expires.Year() > 9000):
@@ -87,6 +92,9 @@ func (s *Service) hash(org auth.OrgID, token secret.String) []byte {
 	return s.Ring.MAC("artifact token", []byte(org), []byte(token.Reveal()))
 }
 
+// newToken returns 32 characters, the most that Zephyr stores.
+func newToken() secret.String { return secret.New("kmqdl_" + rand.Text()) }
+
 // CreateToken makes a token. Only its hash is stored.
 func (s *Service) CreateToken(ctx context.Context, a iam.Actor, org auth.OrgID, terms TokenTerms) (DownloadToken, secret.String, error) {
 	t := DownloadToken{ID: strings.ToLower(rand.Text()[:10]), TokenTerms: terms, Created: s.Now().UTC()}
@@ -99,7 +107,7 @@ func (s *Service) CreateToken(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	if err := s.checkGateway(ctx, a, org, terms); err != nil {
 		return t, secret.String{}, err
 	}
-	token := secret.New("kmqdl_" + rand.Text()) // 32 characters, the most that Zephyr stores
+	token := newToken()
 	return t, token, s.change(ctx, a, org, func(tx *store.Tx) error {
 		n, err := store.Value[int](ctx, tx, `SELECT COUNT(*) FROM artifact_token WHERE org = $1`, org)
 		if err != nil {
@@ -190,6 +198,42 @@ func (t TokenTerms) Scope() string {
 		devices += " in group " + t.Group
 	}
 	return "rollouts to " + devices
+}
+
+// Belongings returns how the removal of a member finds and replaces the download tokens that they were shown.
+func (s *Service) Belongings() *access.Handler {
+	return &access.Handler{Read: rbac.Of(rbac.ArtifactRead), Write: rbac.Of(rbac.ArtifactWrite), ListSeen: s.listSeenTokens, Renew: s.renewToken}
+}
+
+func (s *Service) listSeenTokens(ctx context.Context, tx *store.Tx, org auth.OrgID, _ string, owners access.Owners) ([]access.Belonging, error) {
+	const inUse = `AND (expires_at = 0 OR expires_at > $2) AND (max_downloads = 0 OR downloads < max_downloads) ORDER BY id`
+	all, err := store.Collect(ctx, tx, (*DownloadToken).fields, selectTokens+inUse, org, s.Now().UnixMicro())
+	if err != nil || len(all) == 0 {
+		return nil, errs.While("list download tokens", err)
+	}
+	shownTo, err := audit.ActorsByTarget(ctx, tx, org, "artifact_token.create", "artifact_token.rotate")
+	if err != nil {
+		return nil, err
+	}
+	var seen []access.Belonging
+	for _, t := range all {
+		if len(shownTo[t.ID]) == 0 {
+			continue
+		}
+		maker := records.ParseLogged(shownTo[t.ID][0])
+		if owners.Has(maker) {
+			seen = append(seen, access.Belonging{Kind: "download-token", ID: t.ID, Name: t.Label, Owner: maker, Seen: true,
+				SeenBy: owners.MemberOf(maker), Secret: true, InDevices: t.Gateway, Note: "they were shown this token"})
+		}
+	}
+	return seen, nil
+}
+
+func (s *Service) renewToken(ctx context.Context, tx *store.Tx, b access.Belonging, e *iam.Effect) (secret.String, error) {
+	token := newToken()
+	e.Action, e.Target = "artifact_token.rotate", b.ID
+	err := store.Exec(ctx, tx, `UPDATE artifact_token SET hash = $3 WHERE org = $1 AND id = $2`, e.Org, b.ID, s.hash(e.Org, token))
+	return token, errs.While("replace download token", err)
 }
 
 // spend counts one download against a token.

@@ -263,7 +263,7 @@ var scenarios = map[string]func(*world){
 		w.start("2", Plan{})
 		w.refused(w.Report(ctx, Result{Device: w.device(0), Name: "fw", Version: "2", Failed: true}), "not asked")
 
-		_, token, err := w.artifacts.CreateToken(ctx, w.admin, w.org, artifact.TokenTerms{Expires: w.now.Add(time.Hour)})
+		_, token, err := w.artifacts.CreateToken(ctx, w.admin, w.org, artifact.TokenTerms{Names: "*", Expires: w.now.Add(time.Hour)})
 		require.OK(w.t, err)
 		w.now = w.now.Add(time.Hour)
 		_, err = w.artifacts.Authenticate(ctx, w.org, token, netip.IPv6Loopback())

@@ -127,9 +127,21 @@ func IssuerAmong(sent []*x509.Certificate, cert *x509.Certificate) *x509.Certifi
 	return nil
 }
 
+// An UploadedList is what the revocation lists of one CA in a file say together.
+type UploadedList struct {
+	Serials []*big.Int
+	Version ListVersion // of the newest
+	IsDelta bool        // the file has only changes to another list (RFC 5280, 5.2.4)
+}
+
+var (
+	oidListNumber = asn1.ObjectIdentifier{2, 5, 29, 20}
+	oidDeltaList  = asn1.ObjectIdentifier{2, 5, 29, 27}
+)
+
 // RevokedIn returns the serial numbers that an authority revokes in a file of revocation
 // lists, PEM or DER. It skips the lists of other issuers, and does not look at dates.
-func RevokedIn(file []byte, authority *x509.Certificate) ([]*big.Int, error) {
+func RevokedIn(file []byte, authority *x509.Certificate) (UploadedList, error) {
 	var lists [][]byte
 	for b, rest := pem.Decode(textfile.PEM(file)); b != nil; b, rest = pem.Decode(rest) {
 		lists = append(lists, b.Bytes)
@@ -137,7 +149,7 @@ func RevokedIn(file []byte, authority *x509.Certificate) ([]*big.Int, error) {
 	if lists == nil {
 		lists = [][]byte{file}
 	}
-	var serials []*big.Int
+	all := UploadedList{IsDelta: true}
 	found := false
 	for _, der := range lists {
 		//nolint:staticcheck // its successor refuses version 1, which "openssl ca -gencrl" writes
@@ -147,11 +159,25 @@ func RevokedIn(file []byte, authority *x509.Certificate) ([]*big.Int, error) {
 		}
 		found = true
 		for _, e := range list.TBSCertList.RevokedCertificates {
-			serials = append(serials, e.SerialNumber)
+			all.Serials = append(all.Serials, e.SerialNumber)
+		}
+		version, isDelta := ListVersion{Issued: list.TBSCertList.ThisUpdate}, false
+		for _, extension := range list.TBSCertList.Extensions {
+			isDelta = isDelta || extension.Id.Equal(oidDeltaList)
+			if !extension.Id.Equal(oidListNumber) {
+				continue
+			}
+			if _, err := asn1.Unmarshal(extension.Value, &version.Number); err != nil {
+				return UploadedList{}, errs.E(errs.Invalid, "the revocation list has a malformed CRL number; have the CA issue it again")
+			}
+		}
+		all.IsDelta = all.IsDelta && isDelta
+		if version.Compare(all.Version) > 0 {
+			all.Version = version
 		}
 	}
 	if !found {
-		return nil, errs.E(errs.Invalid, "the file has no revocation list that this authority has signed; send PEM or DER")
+		return UploadedList{}, errs.E(errs.Invalid, "the file has no revocation list that this authority has signed; send PEM or DER")
 	}
-	return serials, nil
+	return all, nil
 }

@@ -50,7 +50,7 @@ func FuzzOutside(f *testing.F) {
 			t.Error("a list that nobody signed is good")
 		}
 		_ = PointOf(own).checkIssuingPoint(file)
-		if serials, _ := RevokedIn(file, own); len(serials) > 0 {
+		if list, _ := RevokedIn(file, own); len(list.Serials) > 0 {
 			t.Error("a list that nobody signed revokes certificates")
 		}
 		if name := subjectName(file); strings.ContainsFunc(name, func(c rune) bool { return c < ' ' || c > '~' }) {

@@ -89,7 +89,12 @@ func (n *Node) openAlerts(ctx context.Context, post *mailqueue.Post) error {
 	if err != nil {
 		return err
 	}
+	signIn, err := signInClient(n.config)
+	if err != nil {
+		return err
+	}
 	n.services, err = services.New(ctx, services.Config{
+		SignIn:    signIn,
 		DB:        n.db,
 		Ring:      n.ring,
 		Audit:     n.audit,

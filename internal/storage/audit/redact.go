@@ -208,7 +208,7 @@ func Happened(ctx context.Context, tx *store.Tx, org auth.OrgID, action, target 
 }
 
 // ActorsByTarget returns who did one of two actions in an organisation, by target, the latest first.
-// It is only for targets that are not e-mail addresses.
+// For a target that may be an e-mail address, see TargetKey.
 func ActorsByTarget(ctx context.Context, tx *store.Tx, org auth.OrgID, action, other string) (map[string][]string, error) {
 	type row struct{ target, actor string }
 	const q = `SELECT target, actor FROM audit_search WHERE org = $1 AND action IN ($2, $3) ORDER BY seq DESC`

@@ -133,6 +133,7 @@ type Revocation struct {
 	Certificates int64 `json:"certificates"`
 	Devices      int64 `json:"devices" doc:"How many devices or MQTT users had them."`
 	Outside      int64 `json:"outside,omitempty" doc:"How many of the certificates KeepMQ did not issue."`
+	Tokens       bool  `json:"tokens,omitempty" doc:"The device or user counts as stolen, so its tokens and enrolment tokens end too."`
 	Revoked      bool  `json:"revoked" doc:"false: it was only counted."`
 }
 
@@ -166,7 +167,7 @@ func (s *server) revokeCertificates(ctx context.Context, actor iam.Actor, in *st
 	if err != nil {
 		return nil, err
 	}
-	return &body[Revocation]{Revocation{hit.Certificates, hit.Devices, hit.Outside, !b.Preview}}, nil
+	return &body[Revocation]{Revocation{hit.Certificates, hit.Devices, hit.Outside, hit.Tokens, !b.Preview}}, nil
 }
 
 // RevokedCertificate is a revoked certificate that KeepMQ did not issue.

@@ -20,12 +20,13 @@ func (s *server) handoverRoutes(r router) {
 
 // NewHandover gives a device to another customer. Sending the device's latest one again changes at most its date and the credentials.
 type NewHandover struct {
-	To             string         `json:"to" doc:"The next customer's group."`
-	From           []string       `json:"from,omitempty" doc:"The former customer's groups. Default: the only group that the device was put into by hand."`
-	Date           time.Time      `json:"date,omitzero" doc:"From when the readings are the next customer's. Not in the future. Default: now."`
-	Metadata       map[string]any `json:"metadata,omitempty" doc:"A merge patch for the device's metadata, for groups with conditions."`
-	NewCredentials bool           `json:"new_credentials,omitempty" doc:"Replace its token, and end its certificates and enrolment tokens."`
-	DryRun         bool           `json:"dry_run,omitempty" doc:"Say what would happen, and change nothing."`
+	To              string         `json:"to" doc:"The next customer's group."`
+	From            []string       `json:"from,omitempty" doc:"The former customer's groups. Default: the only group that the device was put into by hand."`
+	Date            time.Time      `json:"date,omitzero" doc:"From when the readings are the next customer's. Not in the future. Default: now."`
+	Metadata        map[string]any `json:"metadata,omitempty" doc:"A merge patch for the device's metadata, for groups with conditions."`
+	NewCredentials  bool           `json:"new_credentials,omitempty" doc:"Replace its token, and end its certificates and enrolment tokens."`
+	KeepCredentials bool           `json:"keep_credentials,omitempty" doc:"Keep them. One of the two is required if a customer may have issued them."`
+	DryRun          bool           `json:"dry_run,omitempty" doc:"Say what would happen, and change nothing."`
 }
 
 // Handover says that a device went to another customer. Groups that were deleted since are left out.
@@ -54,7 +55,7 @@ func (s *server) handOverDevice(ctx context.Context, actor iam.Actor, in *struct
 	Body NewHandover
 }) (*body[HandoverResult], error) {
 	b := in.Body
-	r := handover.Request{DryRun: b.DryRun}
+	r := handover.Request{KeepCredentials: b.KeepCredentials, DryRun: b.DryRun}
 	r.NewHandover = devices.NewHandover{Device: records.DeviceName{Type: in.Type, ID: in.ID}, To: b.To, From: b.From, Date: b.Date}
 	r.NewCredentials = b.NewCredentials
 	if len(b.Metadata) > 0 {

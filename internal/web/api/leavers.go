@@ -21,10 +21,10 @@ func (s *server) leaverRoutes(r router) {
 	act(r, "/orgs/{org}/members/{person}/removal", "remove-member-with-belongings", "Remove a member, and take over or end all that they own", s.removeLeaver)
 }
 
-// Belonging is something that runs on a member's rights, or an API key whose token they were shown.
+// Belonging is something that runs on a member's rights, or something else whose token they were shown.
 type Belonging struct {
 	Item   string `json:"item" doc:"How a removal names it, as KIND:ID."`
-	Kind   string `json:"kind" doc:"key, bridge, link, route, automation, report, invitation, enrolment, sign-in, queue or job."`
+	Kind   string `json:"kind" doc:"Such as key, bridge, link, route, automation, report, invitation, enrolment, download-token or device-tokens."`
 	Name   string `json:"name,omitempty"`
 	Owner  string `json:"owner" doc:"As KIND:ID. Unless seen is set, it is the member or one of their API keys."`
 	Seen   bool   `json:"seen,omitempty" doc:"The member does not own it, and was shown its token."`
@@ -32,11 +32,13 @@ type Belonging struct {
 	Secret bool   `json:"secret,omitempty" doc:"It has a token or an address that the member may know, and that a removal can replace."`
 	Ends   string `json:"ends,omitempty" doc:"Why it cannot be handed over; absent: it can."`
 	Note   string `json:"note,omitempty"`
+
+	InDevices bool `json:"in_devices,omitempty" doc:"With seen: devices use the secret, so only device_tokens or an item ends it."`
 }
 
 func belonging(b access.Belonging) Belonging {
 	return Belonging{Item: b.Item(), Kind: b.Kind, Name: b.Name, Owner: b.Owner.Kind.String() + ":" + b.Owner.ID,
-		Seen: b.Seen, Unsure: b.Unsure, Secret: b.Secret, Ends: b.Ends, Note: b.Note}
+		Seen: b.Seen, Unsure: b.Unsure, Secret: b.Secret, Ends: b.Ends, Note: b.Note, InDevices: b.InDevices}
 }
 
 // Belongings are those of one member.
@@ -53,19 +55,23 @@ func belongings(list leavers.List) Belongings {
 	return x
 }
 
-// MemberRemoval says what becomes of a member's belongings.
+// MemberRemoval says what becomes of a member's belongings. It is refused unless each secret that the member knows is ended, replaced or kept.
 type MemberRemoval struct {
 	Default   string          `json:"default,omitempty" enum:"hand_over,end" doc:"The action for all that items leave out. What an API key owns follows that key."`
 	NewTokens bool            `json:"new_tokens,omitempty" doc:"With default: replace the tokens and addresses of what stays."`
 	Items     []RemovalChoice `json:"items,omitempty" maxItems:"10000" doc:"Exceptions."`
 	DryRun    bool            `json:"dry_run,omitempty" doc:"Say what would happen, and change nothing."`
+
+	KeepTokens   bool   `json:"keep_tokens,omitempty" doc:"Let the secrets that the member knows, and that are not replaced, go on working."`
+	DeviceTokens string `json:"device_tokens,omitempty" enum:"end,keep" doc:"For the tokens of devices and MQTT users that the member was shown."`
 }
 
 // RemovalChoice says what becomes of one belonging.
 type RemovalChoice struct {
-	Item     string `json:"item" minLength:"1" maxLength:"200"`
-	Action   string `json:"action" enum:"hand_over,end" doc:"The caller takes it over, or it is deleted. One that is only seen stays; end replaces its token."`
-	NewToken bool   `json:"new_token,omitempty" doc:"Replace its token or address."`
+	Item      string `json:"item" minLength:"1" maxLength:"200"`
+	Action    string `json:"action" enum:"hand_over,end" doc:"The caller takes it over, or it is deleted. One that is only seen stays; end replaces its token."`
+	NewToken  bool   `json:"new_token,omitempty" doc:"Replace its token or address."`
+	KeepToken bool   `json:"keep_token,omitempty" doc:"Let its token or address go on working, although the member knows it."`
 }
 
 // RemovalOutcome is what has become of a belonging.
@@ -97,15 +103,16 @@ func (s *server) removeLeaver(ctx context.Context, actor iam.Actor, in *struct {
 	Body MemberRemoval
 }) (*body[RemovalResult], error) {
 	choices := leavers.Choices{
-		Default: leavers.Choice{Action: in.Body.Default, NewToken: in.Body.NewTokens},
-		Items:   map[string]leavers.Choice{},
-		DryRun:  in.Body.DryRun,
+		Default:      leavers.Choice{Action: in.Body.Default, NewToken: in.Body.NewTokens, KeepToken: in.Body.KeepTokens},
+		DeviceTokens: in.Body.DeviceTokens,
+		Items:        map[string]leavers.Choice{},
+		DryRun:       in.Body.DryRun,
 	}
 	for _, x := range in.Body.Items {
 		if _, twice := choices.Items[x.Item]; twice {
 			return nil, errs.E(errs.Invalid, "items has %q twice; give one choice for it", x.Item)
 		}
-		choices.Items[x.Item] = leavers.Choice{Action: x.Action, NewToken: x.NewToken}
+		choices.Items[x.Item] = leavers.Choice{Action: x.Action, NewToken: x.NewToken, KeepToken: x.KeepToken}
 	}
 	result, err := s.registry.Leavers.Remove(ctx, actor, in.org(), in.Person, choices)
 	return reply(result, err, removalResult)

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
@@ -59,6 +60,9 @@ type MemberTerms struct {
 	RoleLimit     string     `json:"role_limit,omitempty" doc:"The lower role that an administrator has set."`
 	ProviderUntil *time.Time `json:"provider_until,omitempty" doc:"When the membership lapses without another sign-in."`
 	End           *time.Time `json:"end,omitempty" doc:"The end that an administrator has set."`
+
+	ProviderGroups []string `json:"provider_groups,omitempty" doc:"The groups of devices that their groups give. Absent: all devices."`
+	Invited        bool     `json:"invited,omitempty" doc:"They have accepted an invitation, so their role and groups are set here."`
 }
 
 func member(m records.Member) Member {
@@ -66,6 +70,7 @@ func member(m records.Member) Member {
 		Disabled: m.Disabled, Created: utc(m.Created), Expires: optional(m.Expires), Unconfirmed: m.UnconfirmedEmail, State: m.State(time.Now())}
 	if t := m.Terms; m.Provided {
 		x.Terms = &MemberTerms{ProviderRole: t.ProviderRole, RoleLimit: t.RoleLimit, ProviderUntil: optional(t.ProviderUntil), End: optional(t.End)}
+		x.Terms.ProviderGroups, x.Terms.Invited = strings.Fields(t.ProviderLimit), t.Invited
 	}
 	return x
 }

@@ -19,10 +19,13 @@ func (s *server) signInProviderRoutes(r router) {
 		doByID[InSignInProvider](s.registry.People.DeleteSignInProvider))
 }
 
-// GroupRole says which role a group of a provider stands for.
+// GroupRole says which role a group of a provider stands for, and on which devices.
 type GroupRole struct {
 	Group string `json:"group" minLength:"1" maxLength:"300"`
 	Role  string `json:"role" minLength:"1" maxLength:"64"`
+
+	Groups     []string `json:"groups,omitempty" minItems:"1" doc:"Limits the role to these groups of devices. Absent: as before, or for a new entry all devices."`
+	AllDevices bool     `json:"all_devices,omitempty" doc:"In a change: lifts the limit that this entry had."`
 }
 
 // SignInProvider is an OpenID Connect provider through which people sign in to an
@@ -46,7 +49,7 @@ func signInProvider(p people.SignInProvider) SignInProvider {
 	x := SignInProvider{Name: p.Name, Issuer: p.Issuer, ClientID: p.ClientID, HasSecret: p.HasSecret(), Scopes: orNone(p.Scopes), GroupsClaim: p.GroupsClaim,
 		SecondFactor: orNone(p.SecondFactor), Days: p.Days, Disabled: p.Disabled, Created: utc(p.Created), Changed: utc(p.Changed), Roles: []GroupRole{}}
 	for _, g := range p.Roles {
-		x.Roles = append(x.Roles, GroupRole(g))
+		x.Roles = append(x.Roles, GroupRole{Group: g.Group, Role: g.Role, Groups: g.Groups})
 	}
 	return x
 }
@@ -104,7 +107,7 @@ type ProviderProposal struct {
 type ProviderLoss struct {
 	Person  string `json:"person,omitempty" doc:"Absent if you may not read the members."`
 	Name    string `json:"name"`
-	Loses   string `json:"loses" enum:"sessions,role,lapses,access,membership,return" doc:"The summary explains it."`
+	Loses   string `json:"loses" enum:"sessions,role,devices,lapses,access,membership,return" doc:"The summary explains it."`
 	Role    string `json:"role,omitempty" doc:"The lower role that they get."`
 	Things  string `json:"things,omitempty" doc:"What runs on their rights: API keys, links, routes and automations."`
 	Summary string `json:"summary"`

@@ -60,7 +60,7 @@ func (s *server) renderArtifacts(w http.ResponseWriter, r *http.Request, actor i
 	}
 	p.Pager = pagerAfter(r, next, pageOf("/artifacts", org))
 	p.TokenForm = refill(r, input{Name: "label", Label: "For whom", Max: 100, Optional: true},
-		input{Name: "names", Label: "Artifacts", Example: "pump-*@2.*", Optional: true},
+		input{Name: "names", Label: "Artifacts", Example: "pump-*@2.*", Hint: "For all files, write *."},
 		input{Name: "downloads", Label: "Downloads", Type: "whole", Optional: true}, input{Name: "until", Label: "Last day", Type: "date", Optional: true})
 	p.GatewayForm = refill(r, input{Name: "gateway_label", Label: "Purpose", Max: 100, Optional: true},
 		gatewayTokenDevices.optional("Devices", "", allDevices),

@@ -137,7 +137,8 @@ func (p authoritiesPage) Revocation() []input {
 	return []input{
 		{Name: "by", Label: "Revoke by", Choices: []choice{{"serial", "serial number"}, {"device", "device"}, {"user", "MQTT user"}}},
 		{Name: "which", Label: "Serial number, device or user name", Max: 256, Hint: "Connections end at once. This cannot be undone."},
-		{Name: "reason", Label: "Reason", Choices: []choice{{"key-compromise", "the key has leaked"}, {"superseded", "replaced"}, {"cessation", "retired"}}},
+		{Name: "reason", Label: "Reason", Hint: "A stolen device or user also loses its tokens.",
+			Choices: []choice{{"key-compromise", "stolen, or the key has leaked"}, {"superseded", "replaced"}, {"cessation", "retired"}}},
 	}
 }
 
@@ -163,7 +164,7 @@ func (s *server) revokeCertificates(r *http.Request, actor iam.Actor, org auth.O
 		return errs.E(errs.Invalid, "name a serial number, a device, or an MQTT user")
 	}
 	hit, err := s.registry.Certificates.Revoke(r.Context(), actor, v)
-	if err == nil && hit.Certificates == 0 {
+	if err == nil && hit.Certificates == 0 && !hit.Tokens {
 		return errs.E(errs.Invalid, "no such certificate is in use; for one that was never used here, run keepmq cert revoke --file")
 	}
 	return err

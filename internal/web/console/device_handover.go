@@ -78,7 +78,9 @@ func handoverForm(r *http.Request) []input {
 		{Name: "metadata", Label: "Change of metadata", Value: posted(r, "metadata"), Optional: true,
 			Hint: `For groups with conditions, as in {"customer": "okafor"}. null removes a key.`},
 		{Name: "credentials", Label: "Its token and certificates", Value: posted(r, "credentials"),
-			Choices: []choice{{"keep", "stay valid"}, {"replace", "end now, and it gets a new token"}}},
+			Choices: []choice{
+				{"check", "stay valid, unless a customer has issued them"}, {"replace", "end now, and it gets a new token"}, {"keep", "stay valid in any case"},
+			}},
 	}
 }
 
@@ -87,6 +89,7 @@ func (s *server) handOverPosted(r *http.Request, actor iam.Actor, p *handoverPag
 	request.Device, request.To, request.Metadata = p.Device.Name(), posted(r, "to"), posted(r, "metadata")
 	request.From = strings.Fields(strings.ReplaceAll(posted(r, "from"), ",", " "))
 	request.NewCredentials = posted(r, "credentials") == "replace"
+	request.KeepCredentials = posted(r, "credentials") == "keep"
 	request.Date, err = formTime(r, "date")
 	if err != nil {
 		return err

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -26,13 +28,14 @@ type Sealer interface {
 	Open(purpose string, sealed []byte) ([]byte, error)
 }
 
-// attemptCookie is sent along when the provider sends the browser back to us, as
-// the cookie of a session is not.
+// Each attempt has a cookie of its own, whose name is attemptCookie and the attempt's state, so that several tabs can sign in.
+// It is sent along when the provider sends the browser back to us, as the cookie of a session is not.
 const (
-	attemptCookie  = "__Host-keepmq-attempt"
+	attemptCookie  = "__Host-keepmq-attempt-"
 	attemptPurpose = "console/sign-in attempt"
 	attemptLife    = 10 * time.Minute
 	callbackPath   = "/sign-in/callback"
+	maxTabs        = 8       // attempts that one browser keeps
 	maxAttempts    = 100_000 // whose end is remembered
 )
 
@@ -42,6 +45,7 @@ type attempt struct {
 	Name     string
 	Redirect string
 	Ends     time.Time
+	Join     bool // the person wants to join it with an account that they have
 	oidc.Attempt
 }
 
@@ -49,6 +53,14 @@ type attempt struct {
 type ended struct {
 	mu     sync.Mutex // guards states
 	states map[string]time.Time
+}
+
+// has reports whether state was taken.
+func (e *ended) has(state string) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	_, taken := e.states[state]
+	return taken
 }
 
 // take reports whether state was not taken before.
@@ -102,95 +114,143 @@ func (s *server) through(ctx context.Context, org auth.OrgID, name, redirect str
 		return people.SignInProvider{}, oidc.Provider{}, errs.E(errs.NotFound, "there is no such sign-in")
 	}
 	p, key, err := s.registry.People.SignInThrough(ctx, org, name)
-	return p, oidc.Provider{Issuer: p.Issuer, ClientID: p.ClientID, Secret: key, Scopes: p.Scopes, GroupsClaim: p.GroupsClaim, Redirect: redirect}, err
+	endpoint := p.Endpoint(key)
+	endpoint.Redirect = redirect
+	return p, endpoint, err
 }
 
 // signInWith sends a browser to a provider.
 func (s *server) signInWith(w http.ResponseWriter, r *http.Request) error {
-	x := attempt{Org: auth.OrgID(r.PathValue("org")), Name: r.PathValue("name"), Ends: time.Now().Add(attemptLife),
+	x := attempt{Org: auth.OrgID(r.PathValue("org")), Name: r.PathValue("name"), Join: r.URL.Query().Has("join"),
 		Redirect: (&url.URL{Scheme: "https", Host: r.Host, Path: callbackPath}).String()}
+	return s.beginAttempt(w, r, x, false)
+}
+
+func (s *server) beginAttempt(w http.ResponseWriter, r *http.Request, x attempt, onlineOnly bool) error {
 	_, provider, err := s.through(r.Context(), x.Org, x.Name, x.Redirect)
 	if err != nil {
 		return err
 	}
+	provider.OnlineOnly = onlineOnly
 	to, made, err := s.oidc.Begin(r.Context(), provider)
 	if err != nil {
 		s.reportFailure(r.Context(), x, err)
 		return err
 	}
-	x.Attempt = made
-	text, err := json.Marshal(x)
+	x.Attempt, x.Ends = made, time.Now().Add(attemptLife)
+	sealed, err := s.sealValue(attemptPurpose, x)
 	if err != nil {
 		return err
 	}
-	sealed, err := s.seal.Seal(attemptPurpose, text)
-	if err != nil {
-		return err
+	// Browsers send older cookies first. Without a bound, the cookies would outgrow a request's header.
+	earlier := slices.DeleteFunc(r.Cookies(), func(c *http.Cookie) bool { return !strings.HasPrefix(c.Name, attemptCookie) })
+	for _, c := range earlier[:max(0, len(earlier)-maxTabs+1)] {
+		setAttemptCookie(w, c.Name, "", -1)
 	}
-	http.SetCookie(w, &http.Cookie{Name: attemptCookie, Value: base64.RawURLEncoding.EncodeToString(sealed), Path: "/", MaxAge: int(attemptLife / time.Second),
-		Secure: true, HttpOnly: true, SameSite: http.SameSiteLaxMode})
+	setAttemptCookie(w, attemptCookie+x.State, sealed, int(attemptLife/time.Second))
 	return redirect(w, r, to)
 }
 
-// attemptOf returns what the browser kept of its attempt.
-func (s *server) attemptOf(r *http.Request) (x attempt, err error) {
-	over := errs.E(errs.Denied, "this sign-in has expired, or started in another browser; start again")
-	c, err := r.Cookie(attemptCookie)
-	if err != nil || s.seal == nil {
-		return x, over
-	}
-	sealed, err := base64.RawURLEncoding.DecodeString(c.Value)
+func setAttemptCookie(w http.ResponseWriter, name, value string, seconds int) {
+	http.SetCookie(w, &http.Cookie{Name: name, Value: value, Path: "/", MaxAge: seconds, Secure: true, HttpOnly: true, SameSite: http.SameSiteLaxMode})
+}
+
+// sealValue returns a value as a text that a browser can keep, but can neither read nor change.
+func (s *server) sealValue(purpose string, value any) (string, error) {
+	text, err := json.Marshal(value)
 	if err != nil {
-		return x, over
+		return "", err
 	}
-	text, err := s.seal.Open(attemptPurpose, sealed)
-	if err != nil || json.Unmarshal(text, &x) != nil || !time.Now().Before(x.Ends) || !s.finished.take(x.State, x.Ends, time.Now()) {
-		return x, over
+	sealed, err := s.seal.Seal(purpose, text)
+	return base64.RawURLEncoding.EncodeToString(sealed), err
+}
+
+// openValue reads a result of sealValue, and reports whether it is one.
+func (s *server) openValue(purpose, text string, value any) bool {
+	sealed, err := base64.RawURLEncoding.DecodeString(text)
+	if err != nil || s.seal == nil {
+		return false
+	}
+	plain, err := s.seal.Open(purpose, sealed)
+	return err == nil && json.Unmarshal(plain, value) == nil
+}
+
+var errAttemptOver = errs.E(errs.Denied, "this sign-in has expired, or started in another browser; start again")
+
+// takeAttempt returns what the browser kept of the attempt that a provider answers, and ends it.
+func (s *server) takeAttempt(w http.ResponseWriter, r *http.Request) (x attempt, err error) {
+	c, err := r.Cookie(attemptCookie + r.URL.Query().Get("state"))
+	if err != nil {
+		return x, errAttemptOver
+	}
+	setAttemptCookie(w, c.Name, "", -1)
+	if !s.openValue(attemptPurpose, c.Value, &x) || !time.Now().Before(x.Ends) || !s.finished.take(x.State, x.Ends, time.Now()) {
+		return x, errAttemptOver
 	}
 	return x, nil
 }
 
-// signInCallback is where a provider sends the browser back to. What it answers
-// leads on by itself: the browser sends the cookie of the session only where it
-// was not led by another site.
+// signInCallback is where a provider sends the browser back to.
 func (s *server) signInCallback(w http.ResponseWriter, r *http.Request) error {
-	http.SetCookie(w, &http.Cookie{Name: attemptCookie, Path: "/", MaxAge: -1, Secure: true, HttpOnly: true, SameSite: http.SameSiteLaxMode})
-	x, err := s.attemptOf(r)
-	var token secret.String
-	if err == nil {
-		token, err = s.finish(r, x)
+	ctx := r.Context()
+	x, err := s.takeAttempt(w, r)
+	if err != nil {
+		return s.refuseExternal(w, r, x.Org, err)
 	}
-	if code := errs.CodeOf(err); err != nil {
-		if code == errs.Internal {
-			return err
+	p, provider, err := s.through(ctx, x.Org, x.Name, x.Redirect)
+	if err != nil {
+		return s.refuseExternal(w, r, x.Org, err)
+	}
+	id, err := s.oidc.Finish(ctx, provider, x.Attempt, r.URL.Query())
+	if errors.Is(err, oidc.ErrNoOfflineAccess) { // that must not keep anybody from signing in
+		s.log.InfoContext(ctx, "a sign-in provider refuses offline access; signing in without it", "org", x.Org, "provider", x.Name)
+		return s.beginAttempt(w, r, x, true)
+	}
+	if err != nil {
+		s.reportFailure(ctx, x, err)
+		return s.refuseExternal(w, r, x.Org, err)
+	}
+	if err := s.Alerts.ProviderWorked(ctx, x.Org, x.Name); err != nil {
+		s.log.ErrorContext(ctx, "cannot resolve the alert about a sign-in provider", "org", x.Org, "provider", x.Name, "err", err)
+	}
+	if x.Join {
+		return s.offerJoin(w, r, p, id, nil)
+	}
+	token, _, err := s.registry.People.SignInExternal(ctx, p, people.ExternalOf(id), address(r), r.UserAgent())
+	if join, isJoin := errors.AsType[*people.JoinError](err); isJoin {
+		return s.offerJoin(w, r, p, id, join)
+	}
+	if err != nil {
+		return s.refuseExternal(w, r, x.Org, err)
+	}
+	return s.enterExternal(w, r, p, id, token)
+}
+
+// enterExternal ends a sign-in through a provider. Its page leads on by itself: the browser sends
+// the cookie of the session only where it was not led by another site.
+func (s *server) enterExternal(w http.ResponseWriter, r *http.Request, p people.SignInProvider, id oidc.Identity, token secret.String) error {
+	if id.Email == "" || !id.EmailVerified {
+		if err := s.Alerts.ProviderLeftOutAddress(r.Context(), p.Org, p.Name, id.Email != ""); err != nil {
+			s.log.ErrorContext(r.Context(), "cannot raise an alert about a sign-in provider", "org", p.Org, "provider", p.Name, "err", err)
 		}
-		status := http.StatusUnauthorized
-		if code == errs.Unavailable || code == errs.Exhausted {
-			status = http.StatusServiceUnavailable
-		}
-		s.registry.Refusals.NoteRefusal(refusals.NotedRefusal{Class: refusals.RefusedSession, Address: address(r)})
-		return s.render(w, r, status, "organisation.html", organisationPage{Org: string(x.Org), Wrong: errs.Message(err)})
 	}
 	setCookie(w, token)
 	w.Header().Set("Refresh", "0; url=/")
 	return s.render(w, r, http.StatusOK, "signedin.html", nil)
 }
 
-func (s *server) finish(r *http.Request, x attempt) (secret.String, error) {
-	p, provider, err := s.through(r.Context(), x.Org, x.Name, x.Redirect)
-	if err != nil {
-		return secret.String{}, err
+// refuseExternal shows why a sign-in through a provider has failed.
+func (s *server) refuseExternal(w http.ResponseWriter, r *http.Request, org auth.OrgID, refusal error) error {
+	code := errs.CodeOf(refusal)
+	if code == errs.Internal {
+		return refusal
 	}
-	id, err := s.oidc.Finish(r.Context(), provider, x.Attempt, r.URL.Query())
-	if err != nil {
-		s.reportFailure(r.Context(), x, err)
-		return secret.String{}, err
+	status := http.StatusUnauthorized
+	if code == errs.Unavailable || code == errs.Exhausted {
+		status = http.StatusServiceUnavailable
 	}
-	if err := s.Alerts.ProviderWorked(r.Context(), x.Org, x.Name); err != nil {
-		s.log.ErrorContext(r.Context(), "cannot resolve the alert about a sign-in provider", "org", x.Org, "provider", x.Name, "err", err)
-	}
-	token, _, err := s.registry.People.SignInExternal(r.Context(), p, people.External(id), address(r), r.UserAgent())
-	return token, err
+	s.registry.Refusals.NoteRefusal(refusals.NotedRefusal{Class: refusals.RefusedSession, Address: address(r)})
+	return s.render(w, r, status, "organisation.html", organisationPage{Org: string(org), Wrong: errs.Message(refusal)})
 }
 
 // reportFailure logs why a provider has named nobody, and raises an alert if an administrator must act.

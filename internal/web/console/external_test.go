@@ -21,7 +21,12 @@ import (
 // back to.
 func (f *fixture) through(t *testing.T, org auth.OrgID) string {
 	t.Helper()
-	a := f.do(t, "GET", "/sign-in/with/"+string(org)+"/corp").is(t, http.StatusSeeOther)
+	return f.atProvider(t, f.do(t, "GET", "/sign-in/with/"+string(org)+"/corp").is(t, http.StatusSeeOther))
+}
+
+// atProvider follows an answer that leads to the provider, and returns where that sends the browser back to.
+func (f *fixture) atProvider(t *testing.T, a answer) string {
+	t.Helper()
 	web := f.provider.Client()
 	web.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	res, err := web.Get(a.header.Get("Location"))

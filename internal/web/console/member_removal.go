@@ -22,9 +22,10 @@ type removalPage struct {
 	Ending []access.Belonging // those for which there is no choice
 }
 
-// withNewToken is the form's value for a hand-over with a new token. Each field's name is itemField and a Belonging.Item.
+// The form's values for a hand-over with a new token, and with the old one. Each field's name is itemField and a Belonging.Item.
 const (
 	withNewToken = "renew"
+	withOldToken = "keep"
 	itemField    = "item "
 )
 
@@ -51,22 +52,30 @@ func (s *server) showRemoval(w http.ResponseWriter, r *http.Request, actor iam.A
 			p.Inputs = append(p.Inputs, input{Name: name, Label: b.String(), Value: r.PostFormValue(name), Hint: b.Note, Choices: removalChoices(b)})
 		}
 	}
+	if p.Hidden > 0 && !p.Me {
+		p.Inputs = append(p.Inputs, input{Name: "hidden", Label: "If they know tokens that you may not see", Value: r.PostFormValue("hidden"),
+			Choices: []choice{{"refuse", "Do not remove them"}, {withOldToken, "Let those tokens go on working"}}})
+	}
 	return s.render(w, r, p.status(), "member_removal.html", p)
 }
 
 // removalChoices begin with the one that is preselected.
 func removalChoices(b access.Belonging) []choice {
 	end := choice{leavers.End, "Delete it"}
-	keep, renew := choice{leavers.HandOver, "Keep its token"}, choice{withNewToken, "Give it a new token"}
+	keep, renew := choice{withOldToken, "Keep its token"}, choice{withNewToken, "Give it a new token"}
 	switch {
 	case b.Unsure:
 		return []choice{keep, renew}
+	case b.InDevices:
+		return []choice{{leavers.HandOver, "Choose…"}, {leavers.End, "End them, and shut the devices out"}, {withOldToken, "Keep them"}}
 	case b.Seen:
 		return []choice{renew, keep}
+	case b.Secret && b.Handler.Renew == nil:
+		return []choice{end, {withOldToken, "Keep it, with its token"}}
 	case b.Secret && b.IsKey():
-		return []choice{{withNewToken, "Take it over, with a new token"}, {leavers.HandOver, "Take it over, and keep its token"}, end}
+		return []choice{{withNewToken, "Take it over, with a new token"}, {withOldToken, "Take it over, and keep its token"}, end}
 	case b.Secret:
-		return []choice{{withNewToken, "Take it over, with a new address"}, {leavers.HandOver, "Take it over, and keep its address"}, end}
+		return []choice{{withNewToken, "Take it over, with a new address"}, {withOldToken, "Take it over, and keep its address"}, end}
 	}
 	return []choice{{leavers.HandOver, "Take it over"}, end}
 }
@@ -81,12 +90,15 @@ type removedPage struct {
 func (s *server) removeLeaver(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
 	person := r.PathValue("person")
 	choices := leavers.Choices{Default: leavers.Choice{Action: r.PostFormValue("default")}, Items: map[string]leavers.Choice{}}
+	choices.Default.KeepToken = r.PostFormValue("hidden") == withOldToken
 	for field := range r.PostForm {
 		item, isItem := strings.CutPrefix(field, itemField)
 		switch action := r.PostFormValue(field); {
 		case !isItem:
 		case action == withNewToken:
 			choices.Items[item] = leavers.Choice{Action: leavers.HandOver, NewToken: true}
+		case action == withOldToken:
+			choices.Items[item] = leavers.Choice{Action: leavers.HandOver, KeepToken: true}
 		default:
 			choices.Items[item] = leavers.Choice{Action: action}
 		}

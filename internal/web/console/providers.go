@@ -69,7 +69,7 @@ var usualProvider = people.SignInProvider{GroupsClaim: "groups", Scopes: []strin
 func providerForm(p people.SignInProvider) []input {
 	roles := make([]string, len(p.Roles))
 	for i, g := range p.Roles {
-		roles[i] = g.Group + "=" + g.Role
+		roles[i] = g.String()
 	}
 	secretHint := ""
 	if p.HasSecret() {
@@ -80,7 +80,8 @@ func providerForm(p people.SignInProvider) []input {
 		{Name: "client", Label: "Client id", Value: p.ClientID},
 		{Name: "secret", Label: "Client secret", Type: "password", Max: 1000, Optional: true, Hint: secretHint},
 		{Name: "roles", Label: "Roles", Type: "area", Value: strings.Join(roles, "\n"),
-			Hint: "Write one GROUP=ROLE on each line. A person gets the role of the first line that matches.", Example: "engineers=member"},
+			Hint: "Write one GROUP=ROLE on each line, or GROUP=ROLE@acme for only the devices of the group acme. " +
+				"A person gets the role of the first line that matches.", Example: "engineers=member"},
 		{Name: "claim", Label: "Groups claim", Value: p.GroupsClaim, Hint: "This claim of the ID token lists the groups of a person."},
 		{Name: "scopes", Label: "Scopes besides openid", Value: strings.Join(p.Scopes, " "),
 			Usual: strings.Join(usualProvider.Scopes, " "), Optional: true, Folded: true},
@@ -106,11 +107,12 @@ func postedProvider(r *http.Request, org auth.OrgID, name string) (people.SignIn
 		if line = strings.TrimSpace(line); line == "" {
 			continue
 		}
-		i := strings.LastIndexByte(line, '=') // LDAP group names contain "="
-		if i < 0 {
-			return p, errs.E(errs.Invalid, "roles: write %.60q as GROUP=ROLE", line)
+		g, ok := people.ParseGroupRole(line)
+		if !ok {
+			return p, errs.E(errs.Invalid, "roles: write %.60q as GROUP=ROLE, or as GROUP=ROLE@DEVICE-GROUP", line)
 		}
-		p.Roles = append(p.Roles, people.GroupRole{Group: strings.TrimSpace(line[:i]), Role: strings.TrimSpace(line[i+1:])})
+		g.AllDevices = len(g.Groups) == 0 // the form has shown the limit
+		p.Roles = append(p.Roles, g)
 	}
 	return p, nil
 }

@@ -73,6 +73,7 @@ func (s *server) routes() http.Handler {
 	mux.Handle("GET /sign-in/organisation", s.page(s.signInOrganisation))
 	mux.Handle("GET /sign-in/with/{org}/{name}", s.page(s.signInWith))
 	mux.Handle("GET "+callbackPath, s.page(s.signInCallback))
+	mux.Handle("POST "+joinPath, s.page(s.joinAccount))
 	mux.Handle("GET /sign-in/{code}", s.page(s.signInAsk))
 	mux.Handle("POST /sign-in/{code}", s.page(s.signIn))
 	mux.Handle("GET /forgotten", s.page(s.forgotten))

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/require"
+	"github.com/keepmq/keepmq/internal/iam/leavers"
 	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 )
@@ -18,7 +19,8 @@ func TestSupportAccess(t *testing.T) {
 	require.OK(t, err)
 	token, owner, err := f.registry.People.Enter(t.Context(), code, "Ann", people.ForConsole, "", "")
 	require.OK(t, err)
-	require.OK(t, f.registry.Members.RemoveMember(t.Context(), owner, org, f.admin.Principal.ID))
+	keepAll := leavers.Choices{Default: leavers.Choice{Action: leavers.HandOver, KeepToken: true}}
+	require.Value(f.registry.Leavers.Remove(t.Context(), owner, org, f.admin.Principal.ID, keepAll))
 	change := f.changing(t, "/support", url.Values{"org": {string(org)}})
 
 	f.do(t, "GET", "/").says(t, "/support?org="+string(org))

@@ -99,7 +99,8 @@ func TestHandOverKeepsThingsRunning(t *testing.T) {
 
 func TestHandOverGainsNoDevices(t *testing.T) {
 	l := newLeaver(t, limitedTo(nil, "shop"))
-	l.operator.succeeds(l.removal(), object{"default": "hand_over"})
+	l.operator.isRefused(l.removal(), object{"default": "hand_over"}, "knows the secret of")
+	l.operator.succeeds(l.removal(), object{"default": "hand_over", "keep_tokens": true})
 	nobody := &account{site: l.site}
 	l.expect(l.opens(l.link+"?device=shop:shop"), "the link shows what it did")
 	l.expect(!strings.Contains(l.send(nobody.newRequest("GET", l.link, nil)).body, "shop:far"), "the link offers no other device")

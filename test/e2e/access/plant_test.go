@@ -32,7 +32,7 @@ func (s *site) plantRecords(owner *account) {
 	owner.call(http.MethodPost, s.path("/invitations"), object{"email": memberAddress + "@example.com", "by_mail": false}, &invitation)
 	s.addSecret("an invitation's code", invitation.Code)
 	var token struct{ Token string }
-	owner.call(http.MethodPost, s.path("/artifact-tokens"), object{"label": "factory"}, &token)
+	owner.call(http.MethodPost, s.path("/artifact-tokens"), object{"label": "factory", "names": "*"}, &token)
 	s.addSecret("a download token", token.Token)
 	owner.call(http.MethodPost, s.path("/locks"), object{"kind": "address", "target": "192.0.2.0/24", "reason": lockReason}, nil)
 

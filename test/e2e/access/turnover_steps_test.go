@@ -213,7 +213,8 @@ func (f *firm) remove(c *colleague) {
 	require.OK(f.t, json.Unmarshal([]byte(member.body), &was))
 	removal := object{"default": "end"}
 	if !f.chance(3) {
-		removal = object{"default": "hand_over", "new_tokens": f.chance(2)}
+		renews := f.chance(2)
+		removal = object{"default": "hand_over", "new_tokens": renews, "keep_tokens": !renews}
 	}
 	f.note("%s is removed: %v", c.name, removal)
 	var result struct {

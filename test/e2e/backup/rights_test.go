@@ -116,7 +116,8 @@ func TestRestoreNamesAnOrganisationWithoutOwner(t *testing.T) {
 	var invitation struct{ Code string }
 	d.API.Call(http.MethodPost, "/orgs/"+d.Org+"/invitations", map[string]string{"email": "next@example.com", "role": "owner"}, &invitation)
 	d.API.Call(http.MethodPost, "/join", map[string]string{"code": invitation.Code, "name": "next"}, new(struct{}))
-	d.API.Call(http.MethodDelete, "/orgs/"+d.Org+"/members/"+first.Items[0].Person, nil, nil)
+	removal := map[string]string{"default": "end", "device_tokens": "keep"}
+	d.API.Call(http.MethodPost, "/orgs/"+d.Org+"/members/"+first.Items[0].Person+"/removal", removal, new(struct{}))
 	d.Server.Stop()
 	d.Keepmq("keepmq org set-owner PERSON --org "+d.Org, "restore", "--from", usb, "--identity", "key.txt", "--data", filepath.Join(t.TempDir(), "data"))
 }

@@ -15,6 +15,7 @@ await page.setInputFiles("[name=file]", { name: "firmware.bin", mimeType: "appli
 await press("Upload");
 await page.waitForSelector("#versions");
 await add(page, "Add a download token");
+await page.fill("[name=names]", "firmware");
 await page.fill("[name=downloads]", "1");
 await press("Create token");
 const link = (await page.textContent(".secret code")).replace("NAME/VERSION", "firmware/2.4.0");

@@ -176,7 +176,7 @@ func TestTUFClient(t *testing.T) {
 		return root
 	}
 	var token keepmq.NewDownloadToken
-	o.call(t, http.MethodPost, o.path("/artifact-tokens"), struct{}{}, &token)
+	o.call(t, http.MethodPost, o.path("/artifact-tokens"), map[string]string{"names": "*"}, &token)
 	base := fmt.Sprintf("https://localhost:%d/ota/%s", s.HTTPSPort, o.id)
 	c, err := config.New(base+"/tuf", []byte(rotate()))
 	require.OK(t, err)

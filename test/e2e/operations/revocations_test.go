@@ -349,7 +349,7 @@ func (r *revocation) secondSession() func() bool {
 
 func (r *revocation) downloadToken() func() bool {
 	r.API.Push(r.Org, "fw", "1.0.0", []byte("firmware"))
-	r.run("artifact token create")
+	r.run("artifact token create --names *")
 	return r.gets("files/fw/1.0.0", "Bearer $token")
 }
 

@@ -2,6 +2,7 @@ package ota
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"io"
@@ -22,6 +23,7 @@ import (
 
 func downloadToken(d *fixture.Installation, terms keepmq.TokenTerms) (id, query string) {
 	var t keepmq.NewDownloadToken
+	terms.Names = cmp.Or(terms.Names, "*")
 	d.API.Call(http.MethodPost, "/orgs/"+d.Org+"/artifact-tokens", terms, &t)
 	return t.ID, "?token=" + t.Token
 }
@@ -62,8 +64,9 @@ func TestArtifactCommands(t *testing.T) {
 	d.Typed("artifact push ../firmware 1 short.bin", "must start with a letter")
 	killDuringPush(d, image)
 	d.Typed("artifact list", `firmware +2.4.0 +97.7 KiB +available`)
-	d.Typed("artifact token create --downloads 100 --expires 2127-06-30", "0 of 100\nExpires: +2127-06-30 23:59")
-	d.Typed("artifact token create --expires 2020-06-30", "must expire in the future")
+	d.Typed("artifact token create --names * --downloads 100 --expires 2127-06-30", "0 of 100\nExpires: +2127-06-30 23:59")
+	d.Typed("artifact token create", "--names must say which files")
+	d.Typed("artifact token create --names * --expires 2020-06-30", "must expire in the future")
 
 	part := fmt.Sprintf("got.%.6x.part", sha256.Sum256([]byte(image)))
 	d.File(part, "wrong start")

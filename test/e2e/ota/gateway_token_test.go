@@ -66,7 +66,7 @@ func TestSharedGatewayToken(t *testing.T) {
 	d.Typed("group add hall pump:in pump:disabled pump:locked pump:deleted sensor:sensor-1", "")
 	d.Typed("artifact token create --gateway --group hall --type pump", `Token: +\S{32}\nFor: +rollouts to all devices of type pump in group hall`)
 	d.Typed("artifact token create --gateway --group hal", `group "hal" not found`)
-	d.Typed("artifact token create --group hall", "only a gateway token has")
+	d.Typed("artifact token create --names fw --group hall", "only a gateway token has")
 	d.Typed("artifact token create --gateway --downloads 3", "takes no names")
 	_, token := gatewayToken(d, "hall", "pump")
 	_, plain := downloadToken(d, keepmq.TokenTerms{})

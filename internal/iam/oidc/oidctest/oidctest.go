@@ -9,9 +9,11 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -26,6 +28,9 @@ const (
 	Secret   = "s3cret & more"
 )
 
+// RefreshPrefix begins every refresh token.
+const RefreshPrefix = "refresh-token-"
+
 // A Provider is one that signs in whoever comes, with what is set here.
 type Provider struct {
 	*httptest.Server
@@ -39,6 +44,12 @@ type Provider struct {
 	key    *ecdsa.PrivateKey
 	kid    string
 	codes  map[string]url.Values // what was asked for, by code
+
+	offline  bool                      // it offers offline_access, and demands consent for it
+	grants   map[string]string         // the subjects of the valid refresh tokens
+	people   map[string]map[string]any // what a refresh says, by subject; absent: it refuses
+	failure  string                    // the error of every refresh; "": none
+	noScopes bool                      // it refuses offline_access, although it offers it
 }
 
 // New starts a provider, which ends with the test.
@@ -65,6 +76,28 @@ func (p *Provider) Set(claims, info, says map[string]any, edit func(map[string]a
 		p.claims = claims
 	}
 	p.info, p.says, p.edit, p.sign = info, says, edit, sign
+}
+
+// OfferRefresh makes the provider give refresh tokens, each of which works once. With refused, it only says so.
+func (p *Provider) OfferRefresh(refused bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.offline, p.noScopes = true, refused
+	p.grants, p.people = map[string]string{}, map[string]map[string]any{}
+}
+
+// Change sets the claims that a refresh gives for a subject; nil deletes the person.
+func (p *Provider) Change(subject string, claims map[string]any) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.people[subject] = claims
+}
+
+// FailRefresh makes every refresh fail with an error code, until it is called with "".
+func (p *Provider) FailRefresh(code string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.failure = code
 }
 
 // Rotate gives the provider another signing key.
@@ -97,6 +130,9 @@ func (p *Provider) discovery(w http.ResponseWriter, _ *http.Request) {
 	d := map[string]any{"issuer": p.URL, "authorization_endpoint": p.URL + "/authorize", "token_endpoint": p.URL + "/token", "jwks_uri": p.URL + "/keys",
 		"userinfo_endpoint": p.URL + "/userinfo", "response_types_supported": []string{"code"}, "subject_types_supported": []string{"public"},
 		"id_token_signing_alg_values_supported": []string{"ES256", "HS256", "none"}}
+	if p.offline {
+		d["scopes_supported"] = []string{"openid", "offline_access"}
+	}
 	for k, v := range p.says {
 		d[k] = v
 	}
@@ -114,9 +150,42 @@ func (p *Provider) authorize(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	code := rand.Text()
 	p.mu.Lock()
+	defer p.mu.Unlock()
 	p.codes[code] = q
-	p.mu.Unlock()
-	http.Redirect(w, r, q.Get("redirect_uri")+"?"+url.Values{"code": {code}, "state": {q.Get("state")}, "iss": {p.URL}}.Encode(), http.StatusFound)
+	answer := url.Values{"code": {code}, "state": {q.Get("state")}, "iss": {p.URL}}
+	if asksOffline(q) && (!p.offline || p.noScopes) {
+		answer.Del("code")
+		answer.Set("error", "invalid_scope")
+	}
+	http.Redirect(w, r, q.Get("redirect_uri")+"?"+answer.Encode(), http.StatusFound)
+}
+
+func asksOffline(q url.Values) bool { return strings.Contains(q.Get("scope"), "offline_access") }
+
+// refresh answers a request with a refresh token. The caller holds mu.
+func (p *Provider) refresh(w http.ResponseWriter, token string) {
+	subject, isValid := p.grants[token]
+	switch {
+	case p.failure == "server_error":
+		reply(w, http.StatusInternalServerError, map[string]string{"error": "invalid_grant"})
+	case p.failure != "":
+		reply(w, http.StatusBadRequest, map[string]string{"error": p.failure})
+	case !isValid || p.people[subject] == nil:
+		reply(w, http.StatusBadRequest, map[string]string{"error": "invalid_grant"})
+	default:
+		delete(p.grants, token)
+		claims := map[string]any{"iss": p.URL, "aud": ClientID, "sub": subject, "iat": time.Now().Unix(), "exp": time.Now().Add(time.Minute).Unix()}
+		maps.Copy(claims, p.people[subject])
+		reply(w, http.StatusOK, map[string]any{"access_token": "of " + subject, "token_type": "Bearer", "id_token": p.signed(claims),
+			"refresh_token": p.grant(subject)})
+	}
+}
+
+// grant returns a new refresh token. The caller holds mu.
+func (p *Provider) grant(subject string) string {
+	token := RefreshPrefix + rand.Text()
+	p.grants[token] = subject
+	return token
 }
 
 func (p *Provider) token(w http.ResponseWriter, r *http.Request) {
@@ -130,6 +199,9 @@ func (p *Provider) token(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case user != ClientID || plain != Secret:
 		reply(w, http.StatusUnauthorized, map[string]string{"error": "invalid_client"})
+		return
+	case r.PostFormValue("grant_type") == "refresh_token":
+		p.refresh(w, r.PostFormValue("refresh_token"))
 		return
 	case !ok || asked.Get("code_challenge_method") != "S256" || base64.RawURLEncoding.EncodeToString(challenge[:]) != asked.Get("code_challenge") ||
 		asked.Get("redirect_uri") != r.PostFormValue("redirect_uri"):
@@ -147,7 +219,12 @@ func (p *Provider) token(w http.ResponseWriter, r *http.Request) {
 	if sign == nil {
 		sign = p.signed
 	}
-	reply(w, http.StatusOK, map[string]any{"access_token": "access", "token_type": "Bearer", "expires_in": 300, "id_token": sign(claims)})
+	answer := map[string]any{"access_token": "access", "token_type": "Bearer", "expires_in": 300, "id_token": sign(claims)}
+	if subject, _ := claims["sub"].(string); asksOffline(asked) && asked.Get("prompt") == "consent" {
+		p.people[subject] = p.claims
+		answer["refresh_token"] = p.grant(subject)
+	}
+	reply(w, http.StatusOK, answer)
 }
 
 func (p *Provider) signed(claims map[string]any) string {
@@ -170,6 +247,10 @@ func Sign(key jose.SigningKey, claims map[string]any) string {
 func (p *Provider) userinfo(w http.ResponseWriter, r *http.Request) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if subject, isRefreshed := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer of "); isRefreshed {
+		reply(w, http.StatusOK, map[string]string{"sub": subject})
+		return
+	}
 	if p.info == nil || r.Header.Get("Authorization") != "Bearer access" {
 		reply(w, http.StatusUnauthorized, map[string]string{"error": "invalid_token"})
 		return

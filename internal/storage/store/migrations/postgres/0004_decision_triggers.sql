@@ -414,7 +414,7 @@ CREATE OR REPLACE TRIGGER decision_handover_order_delete AFTER DELETE ON handove
 CREATE OR REPLACE FUNCTION decision_member_insert() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM decision WHERE org = NEW.org AND subject = 'member' AND name = NEW."person")) THEN
     INSERT INTO decision SELECT NEW.org, 'member', NEW."person",
-        CAST(json_build_object('person', NEW."person", 'role', NEW."role", 'role_limit', NEW."role_limit", 'provider_role', NEW."provider_role", 'expires_at', CAST(NEW."expires_at" AS TEXT), 'ends_at', CAST(NEW."ends_at" AS TEXT), 'disabled', CAST(CAST(NEW."disabled" AS INTEGER) AS TEXT), 'limited', CAST(CAST(NEW."limited" AS INTEGER) AS TEXT)) AS TEXT), FALSE, 0, 0
+        CAST(json_build_object('person', NEW."person", 'role', NEW."role", 'role_limit', NEW."role_limit", 'provider_role', NEW."provider_role", 'provider_until', CAST(NEW."provider_until" AS TEXT), 'provider_limit', NEW."provider_limit", 'invited', CAST(CAST(NEW."invited" AS INTEGER) AS TEXT), 'expires_at', CAST(NEW."expires_at" AS TEXT), 'ends_at', CAST(NEW."ends_at" AS TEXT), 'disabled', CAST(CAST(NEW."disabled" AS INTEGER) AS TEXT), 'limited', CAST(CAST(NEW."limited" AS INTEGER) AS TEXT), 'own_limit', CAST(CAST(NEW."own_limit" AS INTEGER) AS TEXT)) AS TEXT), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
     END IF;
@@ -422,15 +422,15 @@ CREATE OR REPLACE FUNCTION decision_member_insert() RETURNS trigger LANGUAGE plp
 END $$;
 CREATE OR REPLACE TRIGGER decision_member_insert AFTER INSERT ON member FOR EACH ROW EXECUTE FUNCTION decision_member_insert();
 CREATE OR REPLACE FUNCTION decision_member_update() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
-    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."person" IS DISTINCT FROM NEW."person" OR OLD."role" IS DISTINCT FROM NEW."role" OR OLD."role_limit" IS DISTINCT FROM NEW."role_limit" OR OLD."provider_role" IS DISTINCT FROM NEW."provider_role" OR OLD."expires_at" IS DISTINCT FROM NEW."expires_at" OR OLD."ends_at" IS DISTINCT FROM NEW."ends_at" OR OLD."disabled" IS DISTINCT FROM NEW."disabled" OR OLD."limited" IS DISTINCT FROM NEW."limited") THEN
+    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."person" IS DISTINCT FROM NEW."person" OR OLD."role" IS DISTINCT FROM NEW."role" OR OLD."role_limit" IS DISTINCT FROM NEW."role_limit" OR OLD."provider_role" IS DISTINCT FROM NEW."provider_role" OR OLD."provider_until" IS DISTINCT FROM NEW."provider_until" OR OLD."provider_limit" IS DISTINCT FROM NEW."provider_limit" OR OLD."invited" IS DISTINCT FROM NEW."invited" OR OLD."expires_at" IS DISTINCT FROM NEW."expires_at" OR OLD."ends_at" IS DISTINCT FROM NEW."ends_at" OR OLD."disabled" IS DISTINCT FROM NEW."disabled" OR OLD."limited" IS DISTINCT FROM NEW."limited" OR OLD."own_limit" IS DISTINCT FROM NEW."own_limit") THEN
     INSERT INTO decision SELECT NEW.org, 'member', NEW."person",
-        CAST(json_build_object('person', NEW."person", 'role', NEW."role", 'role_limit', NEW."role_limit", 'provider_role', NEW."provider_role", 'expires_at', CAST(NEW."expires_at" AS TEXT), 'ends_at', CAST(NEW."ends_at" AS TEXT), 'disabled', CAST(CAST(NEW."disabled" AS INTEGER) AS TEXT), 'limited', CAST(CAST(NEW."limited" AS INTEGER) AS TEXT)) AS TEXT), FALSE, 0, 0
+        CAST(json_build_object('person', NEW."person", 'role', NEW."role", 'role_limit', NEW."role_limit", 'provider_role', NEW."provider_role", 'provider_until', CAST(NEW."provider_until" AS TEXT), 'provider_limit', NEW."provider_limit", 'invited', CAST(CAST(NEW."invited" AS INTEGER) AS TEXT), 'expires_at', CAST(NEW."expires_at" AS TEXT), 'ends_at', CAST(NEW."ends_at" AS TEXT), 'disabled', CAST(CAST(NEW."disabled" AS INTEGER) AS TEXT), 'limited', CAST(CAST(NEW."limited" AS INTEGER) AS TEXT), 'own_limit', CAST(CAST(NEW."own_limit" AS INTEGER) AS TEXT)) AS TEXT), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
     END IF;
     RETURN NULL;
 END $$;
-CREATE OR REPLACE TRIGGER decision_member_update AFTER UPDATE OF "person", "role", "role_limit", "provider_role", "expires_at", "ends_at", "disabled", "limited" ON member FOR EACH ROW EXECUTE FUNCTION decision_member_update();
+CREATE OR REPLACE TRIGGER decision_member_update AFTER UPDATE OF "person", "role", "role_limit", "provider_role", "provider_until", "provider_limit", "invited", "expires_at", "ends_at", "disabled", "limited", "own_limit" ON member FOR EACH ROW EXECUTE FUNCTION decision_member_update();
 CREATE OR REPLACE FUNCTION decision_member_delete() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF NOT EXISTS (SELECT 1 FROM decision_pause) THEN
     INSERT INTO decision SELECT OLD.org, 'member', OLD."person",
@@ -966,6 +966,39 @@ CREATE OR REPLACE TRIGGER decision_sign_in_provider_delete AFTER DELETE ON sign_
 -- +goose StatementEnd
 
 -- +goose StatementBegin
+CREATE OR REPLACE FUNCTION decision_sign_in_subject_insert() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM decision WHERE org = NEW.org AND subject = 'sign_in_subject' AND name = NEW."provider" || chr(31) || NEW."subject")) THEN
+    INSERT INTO decision SELECT NEW.org, 'sign_in_subject', NEW."provider" || chr(31) || NEW."subject",
+        CAST(json_build_object('provider', NEW."provider", 'subject', NEW."subject", 'person', NEW."person", 'refresh_token/hex', encode(NEW."refresh_token", 'hex')) AS TEXT), FALSE, 0, 0
+        WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
+        ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
+    END IF;
+    RETURN NULL;
+END $$;
+CREATE OR REPLACE TRIGGER decision_sign_in_subject_insert AFTER INSERT ON sign_in_subject FOR EACH ROW EXECUTE FUNCTION decision_sign_in_subject_insert();
+CREATE OR REPLACE FUNCTION decision_sign_in_subject_update() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."provider" IS DISTINCT FROM NEW."provider" OR OLD."subject" IS DISTINCT FROM NEW."subject" OR OLD."person" IS DISTINCT FROM NEW."person" OR OLD."refresh_token" IS DISTINCT FROM NEW."refresh_token") THEN
+    INSERT INTO decision SELECT NEW.org, 'sign_in_subject', NEW."provider" || chr(31) || NEW."subject",
+        CAST(json_build_object('provider', NEW."provider", 'subject', NEW."subject", 'person', NEW."person", 'refresh_token/hex', encode(NEW."refresh_token", 'hex')) AS TEXT), FALSE, 0, 0
+        WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
+        ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
+    END IF;
+    RETURN NULL;
+END $$;
+CREATE OR REPLACE TRIGGER decision_sign_in_subject_update AFTER UPDATE OF "provider", "subject", "person", "refresh_token" ON sign_in_subject FOR EACH ROW EXECUTE FUNCTION decision_sign_in_subject_update();
+CREATE OR REPLACE FUNCTION decision_sign_in_subject_delete() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+    IF NOT EXISTS (SELECT 1 FROM decision_pause) THEN
+    INSERT INTO decision SELECT OLD.org, 'sign_in_subject', OLD."provider" || chr(31) || OLD."subject",
+        CAST(json_build_object('provider', OLD."provider", 'subject', OLD."subject") AS TEXT), TRUE, 0, 0
+        WHERE EXISTS (SELECT 1 FROM org WHERE org.id = OLD.org AND NOT org.deleting)
+        ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
+    END IF;
+    RETURN NULL;
+END $$;
+CREATE OR REPLACE TRIGGER decision_sign_in_subject_delete AFTER DELETE ON sign_in_subject FOR EACH ROW EXECUTE FUNCTION decision_sign_in_subject_delete();
+-- +goose StatementEnd
+
+-- +goose StatementBegin
 CREATE OR REPLACE FUNCTION decision_device_certificate_insert() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF NOT EXISTS (SELECT 1 FROM decision_pause) THEN
     INSERT INTO decision SELECT NEW.org, 'device_certificate', NEW."serial",
@@ -1194,6 +1227,36 @@ CREATE OR REPLACE FUNCTION decision_enrolment_batch_delete() RETURNS trigger LAN
     RETURN NULL;
 END $$;
 CREATE OR REPLACE TRIGGER decision_enrolment_batch_delete AFTER DELETE ON enrolment_batch FOR EACH ROW EXECUTE FUNCTION decision_enrolment_batch_delete();
+-- +goose StatementEnd
+
+-- +goose StatementBegin
+CREATE OR REPLACE FUNCTION decision_enrolment_batch_device_insert() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM decision WHERE org = NEW.org AND subject = 'enrolment_batch_device' AND name = NEW."batch" || chr(31) || NEW."type" || chr(31) || NEW."device")) THEN
+    INSERT INTO decision SELECT NEW.org, 'enrolment_batch_device', NEW."batch" || chr(31) || NEW."type" || chr(31) || NEW."device",
+        CAST(json_build_object('batch', NEW."batch", 'type', NEW."type", 'device', NEW."device", 'key_hash/hex', encode(NEW."key_hash", 'hex')) AS TEXT), FALSE, 0, 0
+        WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
+        ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
+    END IF;
+    RETURN NULL;
+END $$;
+CREATE OR REPLACE TRIGGER decision_enrolment_batch_device_insert AFTER INSERT ON enrolment_batch_device FOR EACH ROW EXECUTE FUNCTION decision_enrolment_batch_device_insert();
+CREATE OR REPLACE FUNCTION decision_enrolment_batch_device_update() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."batch" IS DISTINCT FROM NEW."batch" OR OLD."type" IS DISTINCT FROM NEW."type" OR OLD."device" IS DISTINCT FROM NEW."device" OR OLD."key_hash" IS DISTINCT FROM NEW."key_hash") THEN
+    INSERT INTO decision SELECT NEW.org, 'enrolment_batch_device', NEW."batch" || chr(31) || NEW."type" || chr(31) || NEW."device",
+        CAST(json_build_object('batch', NEW."batch", 'type', NEW."type", 'device', NEW."device", 'key_hash/hex', encode(NEW."key_hash", 'hex')) AS TEXT), FALSE, 0, 0
+        WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
+        ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
+    END IF;
+    RETURN NULL;
+END $$;
+CREATE OR REPLACE TRIGGER decision_enrolment_batch_device_update AFTER UPDATE OF "batch", "type", "device", "key_hash" ON enrolment_batch_device FOR EACH ROW EXECUTE FUNCTION decision_enrolment_batch_device_update();
+CREATE OR REPLACE FUNCTION decision_enrolment_batch_device_delete() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+    IF NOT EXISTS (SELECT 1 FROM decision_pause) THEN
+    DELETE FROM decision WHERE org = OLD.org AND subject = 'enrolment_batch_device' AND name = OLD."batch" || chr(31) || OLD."type" || chr(31) || OLD."device";
+    END IF;
+    RETURN NULL;
+END $$;
+CREATE OR REPLACE TRIGGER decision_enrolment_batch_device_delete AFTER DELETE ON enrolment_batch_device FOR EACH ROW EXECUTE FUNCTION decision_enrolment_batch_device_delete();
 -- +goose StatementEnd
 
 -- +goose StatementBegin
@@ -1461,7 +1524,7 @@ CREATE OR REPLACE TRIGGER decision_login_service_delete AFTER DELETE ON login_se
 CREATE OR REPLACE FUNCTION decision_client_authority_insert() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM decision WHERE org = NEW.org AND subject = 'client_authority' AND name = NEW."id")) THEN
     INSERT INTO decision SELECT NEW.org, 'client_authority', NEW."id",
-        CAST(json_build_object('id', NEW."id", 'revoked', NEW."revoked", 'types', NEW."types", 'most', CAST(NEW."most" AS TEXT), 'name_source', NEW."name_source", 'active', CAST(CAST(NEW."active" AS INTEGER) AS TEXT), 'register_users', CAST(CAST(NEW."register_users" AS INTEGER) AS TEXT)) AS TEXT), FALSE, 0, 0
+        CAST(json_build_object('id', NEW."id", 'revoked', NEW."revoked", 'list_version', NEW."list_version", 'types', NEW."types", 'most', CAST(NEW."most" AS TEXT), 'name_source', NEW."name_source", 'active', CAST(CAST(NEW."active" AS INTEGER) AS TEXT), 'register_users', CAST(CAST(NEW."register_users" AS INTEGER) AS TEXT)) AS TEXT), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
     END IF;
@@ -1469,19 +1532,19 @@ CREATE OR REPLACE FUNCTION decision_client_authority_insert() RETURNS trigger LA
 END $$;
 CREATE OR REPLACE TRIGGER decision_client_authority_insert AFTER INSERT ON client_authority FOR EACH ROW EXECUTE FUNCTION decision_client_authority_insert();
 CREATE OR REPLACE FUNCTION decision_client_authority_update() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
-    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."id" IS DISTINCT FROM NEW."id" OR OLD."revoked" IS DISTINCT FROM NEW."revoked" OR OLD."types" IS DISTINCT FROM NEW."types" OR OLD."most" IS DISTINCT FROM NEW."most" OR OLD."name_source" IS DISTINCT FROM NEW."name_source" OR OLD."active" IS DISTINCT FROM NEW."active" OR OLD."register_users" IS DISTINCT FROM NEW."register_users") THEN
+    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."id" IS DISTINCT FROM NEW."id" OR OLD."revoked" IS DISTINCT FROM NEW."revoked" OR OLD."list_version" IS DISTINCT FROM NEW."list_version" OR OLD."types" IS DISTINCT FROM NEW."types" OR OLD."most" IS DISTINCT FROM NEW."most" OR OLD."name_source" IS DISTINCT FROM NEW."name_source" OR OLD."active" IS DISTINCT FROM NEW."active" OR OLD."register_users" IS DISTINCT FROM NEW."register_users") THEN
     INSERT INTO decision SELECT NEW.org, 'client_authority', NEW."id",
-        CAST(json_build_object('id', NEW."id", 'revoked', NEW."revoked", 'types', NEW."types", 'most', CAST(NEW."most" AS TEXT), 'name_source', NEW."name_source", 'active', CAST(CAST(NEW."active" AS INTEGER) AS TEXT), 'register_users', CAST(CAST(NEW."register_users" AS INTEGER) AS TEXT)) AS TEXT), FALSE, 0, 0
+        CAST(json_build_object('id', NEW."id", 'revoked', NEW."revoked", 'list_version', NEW."list_version", 'types', NEW."types", 'most', CAST(NEW."most" AS TEXT), 'name_source', NEW."name_source", 'active', CAST(CAST(NEW."active" AS INTEGER) AS TEXT), 'register_users', CAST(CAST(NEW."register_users" AS INTEGER) AS TEXT)) AS TEXT), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
     END IF;
     RETURN NULL;
 END $$;
-CREATE OR REPLACE TRIGGER decision_client_authority_update AFTER UPDATE OF "id", "revoked", "types", "most", "name_source", "active", "register_users" ON client_authority FOR EACH ROW EXECUTE FUNCTION decision_client_authority_update();
+CREATE OR REPLACE TRIGGER decision_client_authority_update AFTER UPDATE OF "id", "revoked", "list_version", "types", "most", "name_source", "active", "register_users" ON client_authority FOR EACH ROW EXECUTE FUNCTION decision_client_authority_update();
 CREATE OR REPLACE FUNCTION decision_client_authority_delete() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF NOT EXISTS (SELECT 1 FROM decision_pause) THEN
     INSERT INTO decision SELECT OLD.org, 'client_authority', OLD."id",
-        CAST(json_build_object('id', OLD."id", 'revoked', OLD."revoked", 'types', OLD."types", 'most', CAST(OLD."most" AS TEXT), 'name_source', OLD."name_source", 'active', CAST(CAST(OLD."active" AS INTEGER) AS TEXT), 'register_users', CAST(CAST(OLD."register_users" AS INTEGER) AS TEXT)) AS TEXT), TRUE, 0, 0
+        CAST(json_build_object('id', OLD."id", 'revoked', OLD."revoked", 'list_version', OLD."list_version", 'types', OLD."types", 'most', CAST(OLD."most" AS TEXT), 'name_source', OLD."name_source", 'active', CAST(CAST(OLD."active" AS INTEGER) AS TEXT), 'register_users', CAST(CAST(OLD."register_users" AS INTEGER) AS TEXT)) AS TEXT), TRUE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = OLD.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
     END IF;
@@ -1713,7 +1776,7 @@ CREATE OR REPLACE TRIGGER decision_artifact_retention_delete AFTER DELETE ON art
 CREATE OR REPLACE FUNCTION decision_artifact_token_insert() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM decision WHERE org = NEW.org AND subject = 'artifact_token' AND name = NEW."id")) THEN
     INSERT INTO decision SELECT NEW.org, 'artifact_token', NEW."id",
-        CAST(json_build_object('id', NEW."id", 'downloads', CAST(NEW."downloads" AS TEXT), 'expires_at', CAST(NEW."expires_at" AS TEXT)) AS TEXT), FALSE, NEW."expires_at", 0
+        CAST(json_build_object('id', NEW."id", 'hash/hex', encode(NEW."hash", 'hex'), 'downloads', CAST(NEW."downloads" AS TEXT), 'expires_at', CAST(NEW."expires_at" AS TEXT)) AS TEXT), FALSE, NEW."expires_at", 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
     END IF;
@@ -1721,15 +1784,15 @@ CREATE OR REPLACE FUNCTION decision_artifact_token_insert() RETURNS trigger LANG
 END $$;
 CREATE OR REPLACE TRIGGER decision_artifact_token_insert AFTER INSERT ON artifact_token FOR EACH ROW EXECUTE FUNCTION decision_artifact_token_insert();
 CREATE OR REPLACE FUNCTION decision_artifact_token_update() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
-    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."id" IS DISTINCT FROM NEW."id" OR OLD."downloads" IS DISTINCT FROM NEW."downloads" OR OLD."expires_at" IS DISTINCT FROM NEW."expires_at") THEN
+    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."id" IS DISTINCT FROM NEW."id" OR OLD."hash" IS DISTINCT FROM NEW."hash" OR OLD."downloads" IS DISTINCT FROM NEW."downloads" OR OLD."expires_at" IS DISTINCT FROM NEW."expires_at") THEN
     INSERT INTO decision SELECT NEW.org, 'artifact_token', NEW."id",
-        CAST(json_build_object('id', NEW."id", 'downloads', CAST(NEW."downloads" AS TEXT), 'expires_at', CAST(NEW."expires_at" AS TEXT)) AS TEXT), FALSE, NEW."expires_at", 0
+        CAST(json_build_object('id', NEW."id", 'hash/hex', encode(NEW."hash", 'hex'), 'downloads', CAST(NEW."downloads" AS TEXT), 'expires_at', CAST(NEW."expires_at" AS TEXT)) AS TEXT), FALSE, NEW."expires_at", 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
     END IF;
     RETURN NULL;
 END $$;
-CREATE OR REPLACE TRIGGER decision_artifact_token_update AFTER UPDATE OF "id", "downloads", "expires_at" ON artifact_token FOR EACH ROW EXECUTE FUNCTION decision_artifact_token_update();
+CREATE OR REPLACE TRIGGER decision_artifact_token_update AFTER UPDATE OF "id", "hash", "downloads", "expires_at" ON artifact_token FOR EACH ROW EXECUTE FUNCTION decision_artifact_token_update();
 CREATE OR REPLACE FUNCTION decision_artifact_token_delete() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF NOT EXISTS (SELECT 1 FROM decision_pause) THEN
     INSERT INTO decision SELECT OLD.org, 'artifact_token', OLD."id",

@@ -377,16 +377,16 @@ CREATE TRIGGER decision_member_insert AFTER INSERT ON member
     WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM decision WHERE org = NEW.org AND subject = 'member' AND name = NEW."person"))
 BEGIN
     INSERT INTO decision SELECT NEW.org, 'member', NEW."person",
-        json_object('person', NEW."person", 'role', NEW."role", 'role_limit', NEW."role_limit", 'provider_role', NEW."provider_role", 'expires_at', CAST(NEW."expires_at" AS TEXT), 'ends_at', CAST(NEW."ends_at" AS TEXT), 'disabled', CAST(NEW."disabled" AS TEXT), 'limited', CAST(NEW."limited" AS TEXT)), FALSE, 0, 0
+        json_object('person', NEW."person", 'role', NEW."role", 'role_limit', NEW."role_limit", 'provider_role', NEW."provider_role", 'provider_until', CAST(NEW."provider_until" AS TEXT), 'provider_limit', NEW."provider_limit", 'invited', CAST(NEW."invited" AS TEXT), 'expires_at', CAST(NEW."expires_at" AS TEXT), 'ends_at', CAST(NEW."ends_at" AS TEXT), 'disabled', CAST(NEW."disabled" AS TEXT), 'limited', CAST(NEW."limited" AS TEXT), 'own_limit', CAST(NEW."own_limit" AS TEXT)), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
 END;
 DROP TRIGGER IF EXISTS decision_member_update;
-CREATE TRIGGER decision_member_update AFTER UPDATE OF "person", "role", "role_limit", "provider_role", "expires_at", "ends_at", "disabled", "limited" ON member
-    WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."person" IS DISTINCT FROM NEW."person" OR OLD."role" IS DISTINCT FROM NEW."role" OR OLD."role_limit" IS DISTINCT FROM NEW."role_limit" OR OLD."provider_role" IS DISTINCT FROM NEW."provider_role" OR OLD."expires_at" IS DISTINCT FROM NEW."expires_at" OR OLD."ends_at" IS DISTINCT FROM NEW."ends_at" OR OLD."disabled" IS DISTINCT FROM NEW."disabled" OR OLD."limited" IS DISTINCT FROM NEW."limited")
+CREATE TRIGGER decision_member_update AFTER UPDATE OF "person", "role", "role_limit", "provider_role", "provider_until", "provider_limit", "invited", "expires_at", "ends_at", "disabled", "limited", "own_limit" ON member
+    WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."person" IS DISTINCT FROM NEW."person" OR OLD."role" IS DISTINCT FROM NEW."role" OR OLD."role_limit" IS DISTINCT FROM NEW."role_limit" OR OLD."provider_role" IS DISTINCT FROM NEW."provider_role" OR OLD."provider_until" IS DISTINCT FROM NEW."provider_until" OR OLD."provider_limit" IS DISTINCT FROM NEW."provider_limit" OR OLD."invited" IS DISTINCT FROM NEW."invited" OR OLD."expires_at" IS DISTINCT FROM NEW."expires_at" OR OLD."ends_at" IS DISTINCT FROM NEW."ends_at" OR OLD."disabled" IS DISTINCT FROM NEW."disabled" OR OLD."limited" IS DISTINCT FROM NEW."limited" OR OLD."own_limit" IS DISTINCT FROM NEW."own_limit")
 BEGIN
     INSERT INTO decision SELECT NEW.org, 'member', NEW."person",
-        json_object('person', NEW."person", 'role', NEW."role", 'role_limit', NEW."role_limit", 'provider_role', NEW."provider_role", 'expires_at', CAST(NEW."expires_at" AS TEXT), 'ends_at', CAST(NEW."ends_at" AS TEXT), 'disabled', CAST(NEW."disabled" AS TEXT), 'limited', CAST(NEW."limited" AS TEXT)), FALSE, 0, 0
+        json_object('person', NEW."person", 'role', NEW."role", 'role_limit', NEW."role_limit", 'provider_role', NEW."provider_role", 'provider_until', CAST(NEW."provider_until" AS TEXT), 'provider_limit', NEW."provider_limit", 'invited', CAST(NEW."invited" AS TEXT), 'expires_at', CAST(NEW."expires_at" AS TEXT), 'ends_at', CAST(NEW."ends_at" AS TEXT), 'disabled', CAST(NEW."disabled" AS TEXT), 'limited', CAST(NEW."limited" AS TEXT), 'own_limit', CAST(NEW."own_limit" AS TEXT)), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
 END;
@@ -876,6 +876,36 @@ END;
 -- +goose StatementEnd
 
 -- +goose StatementBegin
+DROP TRIGGER IF EXISTS decision_sign_in_subject_insert;
+CREATE TRIGGER decision_sign_in_subject_insert AFTER INSERT ON sign_in_subject
+    WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM decision WHERE org = NEW.org AND subject = 'sign_in_subject' AND name = NEW."provider" || char(31) || NEW."subject"))
+BEGIN
+    INSERT INTO decision SELECT NEW.org, 'sign_in_subject', NEW."provider" || char(31) || NEW."subject",
+        json_object('provider', NEW."provider", 'subject', NEW."subject", 'person', NEW."person", 'refresh_token/hex', iif(NEW."refresh_token" IS NULL, NULL, lower(hex(NEW."refresh_token")))), FALSE, 0, 0
+        WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
+        ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
+END;
+DROP TRIGGER IF EXISTS decision_sign_in_subject_update;
+CREATE TRIGGER decision_sign_in_subject_update AFTER UPDATE OF "provider", "subject", "person", "refresh_token" ON sign_in_subject
+    WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."provider" IS DISTINCT FROM NEW."provider" OR OLD."subject" IS DISTINCT FROM NEW."subject" OR OLD."person" IS DISTINCT FROM NEW."person" OR OLD."refresh_token" IS DISTINCT FROM NEW."refresh_token")
+BEGIN
+    INSERT INTO decision SELECT NEW.org, 'sign_in_subject', NEW."provider" || char(31) || NEW."subject",
+        json_object('provider', NEW."provider", 'subject', NEW."subject", 'person', NEW."person", 'refresh_token/hex', iif(NEW."refresh_token" IS NULL, NULL, lower(hex(NEW."refresh_token")))), FALSE, 0, 0
+        WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
+        ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
+END;
+DROP TRIGGER IF EXISTS decision_sign_in_subject_delete;
+CREATE TRIGGER decision_sign_in_subject_delete AFTER DELETE ON sign_in_subject
+    WHEN NOT EXISTS (SELECT 1 FROM decision_pause)
+BEGIN
+    INSERT INTO decision SELECT OLD.org, 'sign_in_subject', OLD."provider" || char(31) || OLD."subject",
+        json_object('provider', OLD."provider", 'subject', OLD."subject"), TRUE, 0, 0
+        WHERE EXISTS (SELECT 1 FROM org WHERE org.id = OLD.org AND NOT org.deleting)
+        ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
+END;
+-- +goose StatementEnd
+
+-- +goose StatementBegin
 DROP TRIGGER IF EXISTS decision_device_certificate_insert;
 CREATE TRIGGER decision_device_certificate_insert AFTER INSERT ON device_certificate
     WHEN NOT EXISTS (SELECT 1 FROM decision_pause)
@@ -1082,6 +1112,33 @@ BEGIN
         json_object('id', OLD."id", 'expires_at', CAST(OLD."expires_at" AS TEXT)), TRUE, OLD."expires_at", 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = OLD.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
+END;
+-- +goose StatementEnd
+
+-- +goose StatementBegin
+DROP TRIGGER IF EXISTS decision_enrolment_batch_device_insert;
+CREATE TRIGGER decision_enrolment_batch_device_insert AFTER INSERT ON enrolment_batch_device
+    WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM decision WHERE org = NEW.org AND subject = 'enrolment_batch_device' AND name = NEW."batch" || char(31) || NEW."type" || char(31) || NEW."device"))
+BEGIN
+    INSERT INTO decision SELECT NEW.org, 'enrolment_batch_device', NEW."batch" || char(31) || NEW."type" || char(31) || NEW."device",
+        json_object('batch', NEW."batch", 'type', NEW."type", 'device', NEW."device", 'key_hash/hex', iif(NEW."key_hash" IS NULL, NULL, lower(hex(NEW."key_hash")))), FALSE, 0, 0
+        WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
+        ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
+END;
+DROP TRIGGER IF EXISTS decision_enrolment_batch_device_update;
+CREATE TRIGGER decision_enrolment_batch_device_update AFTER UPDATE OF "batch", "type", "device", "key_hash" ON enrolment_batch_device
+    WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."batch" IS DISTINCT FROM NEW."batch" OR OLD."type" IS DISTINCT FROM NEW."type" OR OLD."device" IS DISTINCT FROM NEW."device" OR OLD."key_hash" IS DISTINCT FROM NEW."key_hash")
+BEGIN
+    INSERT INTO decision SELECT NEW.org, 'enrolment_batch_device', NEW."batch" || char(31) || NEW."type" || char(31) || NEW."device",
+        json_object('batch', NEW."batch", 'type', NEW."type", 'device', NEW."device", 'key_hash/hex', iif(NEW."key_hash" IS NULL, NULL, lower(hex(NEW."key_hash")))), FALSE, 0, 0
+        WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
+        ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
+END;
+DROP TRIGGER IF EXISTS decision_enrolment_batch_device_delete;
+CREATE TRIGGER decision_enrolment_batch_device_delete AFTER DELETE ON enrolment_batch_device
+    WHEN NOT EXISTS (SELECT 1 FROM decision_pause)
+BEGIN
+    DELETE FROM decision WHERE org = OLD.org AND subject = 'enrolment_batch_device' AND name = OLD."batch" || char(31) || OLD."type" || char(31) || OLD."device";
 END;
 -- +goose StatementEnd
 
@@ -1328,16 +1385,16 @@ CREATE TRIGGER decision_client_authority_insert AFTER INSERT ON client_authority
     WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM decision WHERE org = NEW.org AND subject = 'client_authority' AND name = NEW."id"))
 BEGIN
     INSERT INTO decision SELECT NEW.org, 'client_authority', NEW."id",
-        json_object('id', NEW."id", 'revoked', NEW."revoked", 'types', NEW."types", 'most', CAST(NEW."most" AS TEXT), 'name_source', NEW."name_source", 'active', CAST(NEW."active" AS TEXT), 'register_users', CAST(NEW."register_users" AS TEXT)), FALSE, 0, 0
+        json_object('id', NEW."id", 'revoked', NEW."revoked", 'list_version', NEW."list_version", 'types', NEW."types", 'most', CAST(NEW."most" AS TEXT), 'name_source', NEW."name_source", 'active', CAST(NEW."active" AS TEXT), 'register_users', CAST(NEW."register_users" AS TEXT)), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
 END;
 DROP TRIGGER IF EXISTS decision_client_authority_update;
-CREATE TRIGGER decision_client_authority_update AFTER UPDATE OF "id", "revoked", "types", "most", "name_source", "active", "register_users" ON client_authority
-    WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."id" IS DISTINCT FROM NEW."id" OR OLD."revoked" IS DISTINCT FROM NEW."revoked" OR OLD."types" IS DISTINCT FROM NEW."types" OR OLD."most" IS DISTINCT FROM NEW."most" OR OLD."name_source" IS DISTINCT FROM NEW."name_source" OR OLD."active" IS DISTINCT FROM NEW."active" OR OLD."register_users" IS DISTINCT FROM NEW."register_users")
+CREATE TRIGGER decision_client_authority_update AFTER UPDATE OF "id", "revoked", "list_version", "types", "most", "name_source", "active", "register_users" ON client_authority
+    WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."id" IS DISTINCT FROM NEW."id" OR OLD."revoked" IS DISTINCT FROM NEW."revoked" OR OLD."list_version" IS DISTINCT FROM NEW."list_version" OR OLD."types" IS DISTINCT FROM NEW."types" OR OLD."most" IS DISTINCT FROM NEW."most" OR OLD."name_source" IS DISTINCT FROM NEW."name_source" OR OLD."active" IS DISTINCT FROM NEW."active" OR OLD."register_users" IS DISTINCT FROM NEW."register_users")
 BEGIN
     INSERT INTO decision SELECT NEW.org, 'client_authority', NEW."id",
-        json_object('id', NEW."id", 'revoked', NEW."revoked", 'types', NEW."types", 'most', CAST(NEW."most" AS TEXT), 'name_source', NEW."name_source", 'active', CAST(NEW."active" AS TEXT), 'register_users', CAST(NEW."register_users" AS TEXT)), FALSE, 0, 0
+        json_object('id', NEW."id", 'revoked', NEW."revoked", 'list_version', NEW."list_version", 'types', NEW."types", 'most', CAST(NEW."most" AS TEXT), 'name_source', NEW."name_source", 'active', CAST(NEW."active" AS TEXT), 'register_users', CAST(NEW."register_users" AS TEXT)), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
 END;
@@ -1346,7 +1403,7 @@ CREATE TRIGGER decision_client_authority_delete AFTER DELETE ON client_authority
     WHEN NOT EXISTS (SELECT 1 FROM decision_pause)
 BEGIN
     INSERT INTO decision SELECT OLD.org, 'client_authority', OLD."id",
-        json_object('id', OLD."id", 'revoked', OLD."revoked", 'types', OLD."types", 'most', CAST(OLD."most" AS TEXT), 'name_source', OLD."name_source", 'active', CAST(OLD."active" AS TEXT), 'register_users', CAST(OLD."register_users" AS TEXT)), TRUE, 0, 0
+        json_object('id', OLD."id", 'revoked', OLD."revoked", 'list_version', OLD."list_version", 'types', OLD."types", 'most', CAST(OLD."most" AS TEXT), 'name_source', OLD."name_source", 'active', CAST(OLD."active" AS TEXT), 'register_users', CAST(OLD."register_users" AS TEXT)), TRUE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = OLD.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
 END;
@@ -1556,16 +1613,16 @@ CREATE TRIGGER decision_artifact_token_insert AFTER INSERT ON artifact_token
     WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM decision WHERE org = NEW.org AND subject = 'artifact_token' AND name = NEW."id"))
 BEGIN
     INSERT INTO decision SELECT NEW.org, 'artifact_token', NEW."id",
-        json_object('id', NEW."id", 'downloads', CAST(NEW."downloads" AS TEXT), 'expires_at', CAST(NEW."expires_at" AS TEXT)), FALSE, NEW."expires_at", 0
+        json_object('id', NEW."id", 'hash/hex', iif(NEW."hash" IS NULL, NULL, lower(hex(NEW."hash"))), 'downloads', CAST(NEW."downloads" AS TEXT), 'expires_at', CAST(NEW."expires_at" AS TEXT)), FALSE, NEW."expires_at", 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
 END;
 DROP TRIGGER IF EXISTS decision_artifact_token_update;
-CREATE TRIGGER decision_artifact_token_update AFTER UPDATE OF "id", "downloads", "expires_at" ON artifact_token
-    WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."id" IS DISTINCT FROM NEW."id" OR OLD."downloads" IS DISTINCT FROM NEW."downloads" OR OLD."expires_at" IS DISTINCT FROM NEW."expires_at")
+CREATE TRIGGER decision_artifact_token_update AFTER UPDATE OF "id", "hash", "downloads", "expires_at" ON artifact_token
+    WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."id" IS DISTINCT FROM NEW."id" OR OLD."hash" IS DISTINCT FROM NEW."hash" OR OLD."downloads" IS DISTINCT FROM NEW."downloads" OR OLD."expires_at" IS DISTINCT FROM NEW."expires_at")
 BEGIN
     INSERT INTO decision SELECT NEW.org, 'artifact_token', NEW."id",
-        json_object('id', NEW."id", 'downloads', CAST(NEW."downloads" AS TEXT), 'expires_at', CAST(NEW."expires_at" AS TEXT)), FALSE, NEW."expires_at", 0
+        json_object('id', NEW."id", 'hash/hex', iif(NEW."hash" IS NULL, NULL, lower(hex(NEW."hash"))), 'downloads', CAST(NEW."downloads" AS TEXT), 'expires_at', CAST(NEW."expires_at" AS TEXT)), FALSE, NEW."expires_at", 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
 END;
