@@ -134,6 +134,7 @@ func (s *server) whoChanged(r *http.Request, actor iam.Actor, from pageform.Sour
 	for _, record := range records {
 		switch kind, _, _ := strings.Cut(record.Actor, ":"); {
 		case !slices.Contains(names, record.Target):
+		case record.Action == "signin": // its target is the member, who has changed nothing
 		case record.Actor == actor.Principal.String():
 			return "You, in another window or program,"
 		case kind == "person" || kind == "application":

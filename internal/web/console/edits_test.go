@@ -14,10 +14,14 @@ import (
 	"golang.org/x/net/html"
 
 	"github.com/keepmq/keepmq/internal/base/require"
+	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/people"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // An openForm is a form of a page, with what a browser would send if nobody touched it.
@@ -152,6 +156,23 @@ func TestConflictNamesTheColleague(t *testing.T) {
 
 	require.OK(t, f.registry.Devices.DeleteGroup(ctx, colleague, org, "hall"))
 	f.save(t, old, "name", "Small hall").is(t, http.StatusConflict).says(t, "was deleted")
+}
+
+func TestConflictDoesNotBlameASignIn(t *testing.T) {
+	t.Parallel()
+	f := start(t)
+	f.signIn(t)
+	ctx, org := store.ForAll(t.Context()), f.first.Org.ID
+	member := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: f.joined(t, "Ann Adler", rbac.Reader)}}
+	colleague := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: f.joined(t, "Bea Brandt", rbac.Manager)}}
+	old := f.open(t, "/members/"+member.Principal.ID+"?org="+string(org), "role")
+	require.Value(f.registry.Members.SetMember(t.Context(), colleague, org, member.Principal.ID, members.MemberChange{Role: new("auditor")}))
+	require.OK(t, f.db.Update(ctx, func(tx *store.Tx) error {
+		n := people.NewSession{Purpose: people.ForConsole, Token: secret.New("her session"), By: "password"}
+		_, err := people.InsertSession(ctx, f.registry.People, tx, member, n)
+		return err
+	}))
+	f.save(t, old, "role", "member").is(t, http.StatusConflict).says(t, "Bea Brandt (person)").omits(t, "Ann Adler (person)")
 }
 
 // A form that is rendered differently each time would always be in conflict.
