@@ -128,7 +128,7 @@ func (c *Client) CancelRequest(ctx context.Context, org string, id string) error
 	return c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/requests/"+url.PathEscape(id)+"/cancel", nil, nil)
 }
 
-// ChangeRoute: change a route and take it over; its backlog is kept.
+// ChangeRoute: change a route, or with an empty body take it over; its backlog is kept.
 func (c *Client) ChangeRoute(ctx context.Context, org string, name string, in RouteChange) (out Route, err error) {
 	err = c.Do(ctx, "POST", "/orgs/"+url.PathEscape(org)+"/routes/"+url.PathEscape(name)+"/change", in, &out)
 	return out, err

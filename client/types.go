@@ -192,13 +192,13 @@ type App struct {
 	Groups      []string  `json:"groups,omitzero"`      // Resource groups. Not in lists.
 	Key         string    `json:"key"`                  // The user name of the application, at MQTT and here.
 	Lapse       string    `json:"lapse,omitzero"`       // Why its owner keeps it from working, such as owner_suspended or owner_expired; absent: they do not.
-	Limited     bool      `json:"limited,omitzero"`     // Limit its rights to the devices in groups.
+	Limited     bool      `json:"limited,omitzero"`     // Limit its rights to the devices in groups. Only false lifts a limit.
 	Maker       string    `json:"maker,omitzero"`       // The person or API key that owns it. It never has more rights than its owner. Absent: KeepMQ itself.
 	MakerName   string    `json:"maker_name,omitzero"`  // The owner's name, if the caller may know it.
 	MakerUntil  time.Time `json:"maker_until,omitzero"` // When the membership ends on which it stands; absent: never.
 	Name        string    `json:"name,omitzero"`
 	Narrowed    bool      `json:"narrowed,omitzero"`    // It works, but cannot use all of its rights, because its owner lacks some.
-	Permissions []string  `json:"permissions,omitzero"` // A subset of the role's permissions; absent: all of them.
+	Permissions []string  `json:"permissions,omitzero"` // A subset of the role's permissions; none: all of them. Only [] lifts a subset.
 	Problem     string    `json:"problem,omitzero"`     // The lapse in words, with its remedy.
 	Role        string    `json:"role"`                 // The role that limits what it may do.
 }
@@ -206,14 +206,14 @@ type App struct {
 // AppChange is as the API has it.
 type AppChange struct {
 	Disabled *bool      `json:"disabled,omitzero"` // Disabled: connections are closed at once and new ones refused, also those of API keys that were made with it.
-	Rights   *AppRights `json:"rights,omitzero"`   // Replaces its rights. The caller becomes its owner. A key that changes its owner keeps the limits that this leaves out.
+	Rights   *AppRights `json:"rights,omitzero"`   // Its new rights. It keeps the limits that this leaves out. The caller becomes its owner.
 }
 
 // AppRights is as the API has it.
 type AppRights struct {
 	Groups      []string `json:"groups,omitzero"`      // Resource groups. Not in lists.
-	Limited     *bool    `json:"limited,omitzero"`     // Limit its rights to the devices in groups.
-	Permissions []string `json:"permissions,omitzero"` // A subset of the role's permissions; absent: all of them.
+	Limited     *bool    `json:"limited,omitzero"`     // Limit its rights to the devices in groups. Only false lifts a limit.
+	Permissions []string `json:"permissions,omitzero"` // A subset of the role's permissions; none: all of them. Only [] lifts a subset.
 	Role        string   `json:"role"`                 // The role that limits what it may do.
 }
 
@@ -225,13 +225,13 @@ type AppWithToken struct {
 	Groups      []string  `json:"groups,omitzero"`      // Resource groups. Not in lists.
 	Key         string    `json:"key"`                  // The user name of the application, at MQTT and here.
 	Lapse       string    `json:"lapse,omitzero"`       // Why its owner keeps it from working, such as owner_suspended or owner_expired; absent: they do not.
-	Limited     bool      `json:"limited,omitzero"`     // Limit its rights to the devices in groups.
+	Limited     bool      `json:"limited,omitzero"`     // Limit its rights to the devices in groups. Only false lifts a limit.
 	Maker       string    `json:"maker,omitzero"`       // The person or API key that owns it. It never has more rights than its owner. Absent: KeepMQ itself.
 	MakerName   string    `json:"maker_name,omitzero"`  // The owner's name, if the caller may know it.
 	MakerUntil  time.Time `json:"maker_until,omitzero"` // When the membership ends on which it stands; absent: never.
 	Name        string    `json:"name,omitzero"`
 	Narrowed    bool      `json:"narrowed,omitzero"`    // It works, but cannot use all of its rights, because its owner lacks some.
-	Permissions []string  `json:"permissions,omitzero"` // A subset of the role's permissions; absent: all of them.
+	Permissions []string  `json:"permissions,omitzero"` // A subset of the role's permissions; none: all of them. Only [] lifts a subset.
 	Problem     string    `json:"problem,omitzero"`     // The lapse in words, with its remedy.
 	Role        string    `json:"role"`                 // The role that limits what it may do.
 	Token       string    `json:"token"`                // Shown this once; the server keeps a hash only.
@@ -3238,6 +3238,7 @@ type Measures struct {
 
 // Member is as the API has it.
 type Member struct {
+	AlsoReaches      []string    `json:"also_reaches,omitzero"` // What their teams give them beyond their groups, in words. Omitted in lists.
 	Created          time.Time   `json:"created"`
 	Disabled         bool        `json:"disabled"`
 	Email            string      `json:"email,omitzero"`   // The person's address, once they or their sign-in provider have confirmed it.
@@ -3257,11 +3258,12 @@ type Member struct {
 
 // MemberChange is as the API has it.
 type MemberChange struct {
-	Disabled *bool      `json:"disabled,omitzero"` // Suspends the membership, and the API keys that the person owns.
-	Expires  *time.Time `json:"expires,omitzero"`  // When the membership ends; the year 1 (0001-01-01T00:00:00Z): never.
-	Groups   []string   `json:"groups,omitzero"`   // Replaces the resource groups.
-	Limited  *bool      `json:"limited,omitzero"`  // Limit its rights to the devices in groups.
-	Role     *string    `json:"role,omitzero"`     // You cannot grant rights that you lack, or take any from someone who has more than you. A sign-in provider's role can only be lowered.
+	BeyondGroups *bool      `json:"beyond_groups,omitzero"` // Allow that a team gives people more devices than the groups to which they are limited.
+	Disabled     *bool      `json:"disabled,omitzero"`      // Suspends the membership, and the API keys that the person owns.
+	Expires      *time.Time `json:"expires,omitzero"`       // When the membership ends; the year 1 (0001-01-01T00:00:00Z): never.
+	Groups       []string   `json:"groups,omitzero"`        // Replaces the resource groups.
+	Limited      *bool      `json:"limited,omitzero"`       // Limit its rights to the devices in groups.
+	Role         *string    `json:"role,omitzero"`          // You cannot grant rights that you lack, or take any from someone who has more than you. A sign-in provider's role can only be lowered.
 }
 
 // MemberRemoval is as the API has it.
@@ -3601,13 +3603,14 @@ type NewIncident struct {
 
 // NewInvitation is as the API has it.
 type NewInvitation struct {
-	ByMail     bool     `json:"by_mail,omitzero"` // Send the code to the address, and show it to nobody else. Absent: if the server sends e-mail.
-	Email      string   `json:"email"`            // Who is meant.
-	Groups     []string `json:"groups,omitzero"`
-	Limited    bool     `json:"limited,omitzero"`     // Limit its rights to the devices in groups.
-	Role       string   `json:"role,omitzero"`        // You cannot grant rights that you lack.
-	Teams      []string `json:"teams,omitzero"`       // Teams that the person will join. You cannot grant rights that you lack.
-	TtlSeconds int64    `json:"ttl_seconds,omitzero"` // Its lifetime.
+	BeyondGroups bool     `json:"beyond_groups,omitzero"` // Allow that a team gives people more devices than the groups to which they are limited.
+	ByMail       bool     `json:"by_mail,omitzero"`       // Send the code to the address, and show it to nobody else. Absent: if the server sends e-mail.
+	Email        string   `json:"email"`                  // Who is meant.
+	Groups       []string `json:"groups,omitzero"`
+	Limited      bool     `json:"limited,omitzero"`     // Limit its rights to the devices in groups.
+	Role         string   `json:"role,omitzero"`        // You cannot grant rights that you lack.
+	Teams        []string `json:"teams,omitzero"`       // Teams that the person will join. You cannot grant rights that you lack.
+	TtlSeconds   int64    `json:"ttl_seconds,omitzero"` // Its lifetime.
 }
 
 // NewIssuer is as the API has it.
@@ -3745,26 +3748,28 @@ type NewRole struct {
 
 // NewRoute is as the API has it.
 type NewRoute struct {
-	BatchSize   int64  `json:"batch_size,omitzero"`  // For HTTPS: the most messages in a request, up to 500. 0 or absent: 500.
-	CA          string `json:"ca,omitzero"`          // CA certificates (PEM) that verify the other system; default: the system's.
-	Certificate string `json:"certificate,omitzero"` // For Kafka: a client certificate (PEM), followed by its intermediates.
-	Delivery    string `json:"delivery,omitzero"`    // To Kafka: exactly-once (default), or at-least-once for a service without transactions.
-	Extensions  string `json:"extensions,omitzero"`  // For oauthbearer: SASL extensions, as NAME=VALUE,NAME=VALUE.
-	Fields      string `json:"fields,omitzero"`      // For InfluxDB: typed (default) writes texts to CHANNEL_text, and shared to CHANNEL.
-	From        string `json:"from"`                 // A topic filter, or kafka://HOST:PORT/TOPIC.
-	Key         string `json:"key,omitzero"`         // The private key (PEM) of certificate. It is sealed, and never shown.
-	Layout      string `json:"layout,omitzero"`      // raw: a row for each message; readings: a row for each reading.
-	Name        string `json:"name"`
-	Password    string `json:"password,omitzero"`  // The password, token or secret key. It is sealed, and never shown.
-	Region      string `json:"region,omitzero"`    // For S3.
-	Sasl        string `json:"sasl,omitzero"`      // For Kafka: plain, scram-sha-256, scram-sha-512 or oauthbearer.
-	Scope       string `json:"scope,omitzero"`     // The scopes to ask token_url for, with blanks between them.
-	Table       string `json:"table,omitzero"`     // PostgreSQL's table, or InfluxDB's measurement.
-	To          string `json:"to"`                 // A URL, or topic:TOPIC with {device}, {type} or {topic}. What may be secret in a URL is never shown again.
-	TokenURL    string `json:"token_url,omitzero"` // For oauthbearer: where username and password get tokens. Without it, password is the token.
-	Transform   string `json:"transform,omitzero"` // An expression in JSONata that makes the new payload.
-	Username    string `json:"username,omitzero"`  // The user name at the other system; for S3, the access key's id.
-	Where       string `json:"where,omitzero"`     // A condition in JSONata.
+	BatchSize   int64    `json:"batch_size,omitzero"`  // For HTTPS: the most messages in a request, up to 500. 0 or absent: 500.
+	CA          string   `json:"ca,omitzero"`          // CA certificates (PEM) that verify the other system; default: the system's.
+	Certificate string   `json:"certificate,omitzero"` // For Kafka: a client certificate (PEM), followed by its intermediates.
+	Delivery    string   `json:"delivery,omitzero"`    // To Kafka: exactly-once (default), or at-least-once for a service without transactions.
+	Extensions  string   `json:"extensions,omitzero"`  // For oauthbearer: SASL extensions, as NAME=VALUE,NAME=VALUE.
+	Fields      string   `json:"fields,omitzero"`      // For InfluxDB: typed (default) writes texts to CHANNEL_text, and shared to CHANNEL.
+	From        string   `json:"from"`                 // A topic filter, or kafka://HOST:PORT/TOPIC.
+	Groups      []string `json:"groups,omitzero"`      // Resource groups.
+	Key         string   `json:"key,omitzero"`         // The private key (PEM) of certificate. It is sealed, and never shown.
+	Layout      string   `json:"layout,omitzero"`      // raw: a row for each message; readings: a row for each reading.
+	Limited     *bool    `json:"limited,omitzero"`     // It carries only the messages of the devices in groups. Default: as its creator.
+	Name        string   `json:"name"`
+	Password    string   `json:"password,omitzero"`  // The password, token or secret key. It is sealed, and never shown.
+	Region      string   `json:"region,omitzero"`    // For S3.
+	Sasl        string   `json:"sasl,omitzero"`      // For Kafka: plain, scram-sha-256, scram-sha-512 or oauthbearer.
+	Scope       string   `json:"scope,omitzero"`     // The scopes to ask token_url for, with blanks between them.
+	Table       string   `json:"table,omitzero"`     // PostgreSQL's table, or InfluxDB's measurement.
+	To          string   `json:"to"`                 // A URL, or topic:TOPIC with {device}, {type} or {topic}. What may be secret in a URL is never shown again.
+	TokenURL    string   `json:"token_url,omitzero"` // For oauthbearer: where username and password get tokens. Without it, password is the token.
+	Transform   string   `json:"transform,omitzero"` // An expression in JSONata that makes the new payload.
+	Username    string   `json:"username,omitzero"`  // The user name at the other system; for S3, the access key's id.
+	Where       string   `json:"where,omitzero"`     // A condition in JSONata.
 }
 
 // NewServerCertificate is as the API has it.
@@ -4542,10 +4547,12 @@ type Route struct {
 	Extensions  string      `json:"extensions,omitzero"` // For oauthbearer: SASL extensions, as NAME=VALUE,NAME=VALUE.
 	Fields      string      `json:"fields,omitzero"`     // For InfluxDB: typed (default) writes texts to CHANNEL_text, and shared to CHANNEL.
 	From        string      `json:"from"`                // A topic filter, or kafka://HOST:PORT/TOPIC.
+	Groups      []string    `json:"groups,omitzero"`     // Resource groups.
 	Layout      string      `json:"layout,omitzero"`     // raw: a row for each message; readings: a row for each reading.
+	Limited     *bool       `json:"limited,omitzero"`    // It carries only the messages of the devices in groups. Default: as its creator.
 	Managed     bool        `json:"managed"`             // It is an action or a connector of Watson's API, and is changed there.
 	Name        string      `json:"name"`
-	Owner       string      `json:"owner,omitzero"`      // Whose rights it has: who created it or last changed it.
+	Owner       string      `json:"owner,omitzero"`      // On whose rights it runs: who created it or took it over.
 	OwnerName   string      `json:"owner_name,omitzero"` // If that is a person. Lists leave it out.
 	Region      string      `json:"region,omitzero"`     // For S3.
 	Sasl        string      `json:"sasl,omitzero"`       // For Kafka: plain, scram-sha-256, scram-sha-512 or oauthbearer.
@@ -4567,26 +4574,28 @@ type RouteAcceptance struct {
 
 // RouteChange is as the API has it.
 type RouteChange struct {
-	Backlog     string `json:"backlog,omitzero"`    // For waiting messages, keep: the earlier where and transform; apply: only the new. Default: both.
-	BatchSize   int64  `json:"batch_size,omitzero"` // 0 restores the default.
-	CA          string `json:"ca,omitzero"`
-	Certificate string `json:"certificate,omitzero"` // Removing it removes the key too.
-	Delivery    string `json:"delivery,omitzero"`
-	Extensions  string `json:"extensions,omitzero"`
-	Fields      string `json:"fields,omitzero"`
-	From        string `json:"from,omitzero"`
-	Key         string `json:"key,omitzero"` // It must be given again if the server, its CA or token_url changes.
-	Layout      string `json:"layout,omitzero"`
-	Password    string `json:"password,omitzero"` // It must be given again if the server, its CA or token_url changes.
-	Region      string `json:"region,omitzero"`
-	Sasl        string `json:"sasl,omitzero"`
-	Scope       string `json:"scope,omitzero"`
-	Table       string `json:"table,omitzero"`
-	To          string `json:"to,omitzero"`
-	TokenURL    string `json:"token_url,omitzero"`
-	Transform   string `json:"transform,omitzero"`
-	Username    string `json:"username,omitzero"`
-	Where       string `json:"where,omitzero"`
+	Backlog     string   `json:"backlog,omitzero"`    // For waiting messages, keep: the earlier where and transform; apply: only the new. Default: both.
+	BatchSize   int64    `json:"batch_size,omitzero"` // 0 restores the default.
+	CA          string   `json:"ca,omitzero"`
+	Certificate string   `json:"certificate,omitzero"` // Removing it removes the key too.
+	Delivery    string   `json:"delivery,omitzero"`
+	Extensions  string   `json:"extensions,omitzero"`
+	Fields      string   `json:"fields,omitzero"`
+	From        string   `json:"from,omitzero"`
+	Groups      []string `json:"groups,omitzero"` // The resource groups whose devices it has from now on.
+	Key         string   `json:"key,omitzero"`    // It must be given again if the server, its CA or token_url changes.
+	Layout      string   `json:"layout,omitzero"`
+	Limited     *bool    `json:"limited,omitzero"`  // false gives it all devices. Without this and groups, it keeps its devices.
+	Password    string   `json:"password,omitzero"` // It must be given again if the server, its CA or token_url changes.
+	Region      string   `json:"region,omitzero"`
+	Sasl        string   `json:"sasl,omitzero"`
+	Scope       string   `json:"scope,omitzero"`
+	Table       string   `json:"table,omitzero"`
+	To          string   `json:"to,omitzero"`
+	TokenURL    string   `json:"token_url,omitzero"`
+	Transform   string   `json:"transform,omitzero"`
+	Username    string   `json:"username,omitzero"`
+	Where       string   `json:"where,omitzero"`
 }
 
 // RouteCheck is as the API has it.
@@ -4656,7 +4665,7 @@ type RouteStatus struct {
 	ErrorTime      time.Time `json:"error_time,omitzero"`
 	Expired        int64     `json:"expired"`  // Messages for a topic that expired while they waited.
 	Failed         int64     `json:"failed"`   // Messages now in the list of failed messages.
-	Filtered       int64     `json:"filtered"` // Left out by the condition, or by the owner's rights.
+	Filtered       int64     `json:"filtered"` // Left out by the condition, or as beyond its devices.
 	Lag            int64     `json:"lag"`      // Messages that wait.
 	LagBytes       int64     `json:"lag_bytes"`
 	LostValues     int64     `json:"lost_values"`      // Values in delivered messages that are no valid readings.
@@ -4781,7 +4790,7 @@ type Service struct {
 	Disabled    bool      `json:"disabled"`
 	Groups      []string  `json:"groups,omitzero"` // Resource groups. Not in lists.
 	ID          string    `json:"id"`
-	Limited     bool      `json:"limited,omitzero"` // Limit its rights to the devices in groups.
+	Limited     bool      `json:"limited,omitzero"` // Limit its rights to the devices in groups. Only false lifts a limit.
 	Role        string    `json:"role"`             // The most that its API keys may do. You cannot grant rights that you lack.
 }
 
@@ -4789,7 +4798,7 @@ type Service struct {
 type ServiceGives struct {
 	Description string   `json:"description,omitzero"`
 	Groups      []string `json:"groups,omitzero"`  // Resource groups. Not in lists.
-	Limited     bool     `json:"limited,omitzero"` // Limit its rights to the devices in groups.
+	Limited     bool     `json:"limited,omitzero"` // Limit its rights to the devices in groups. Only false lifts a limit.
 	Role        string   `json:"role"`             // The most that its API keys may do. You cannot grant rights that you lack.
 }
 
@@ -4970,22 +4979,24 @@ type Team struct {
 	Description string    `json:"description,omitzero"`
 	Groups      []string  `json:"groups,omitzero"` // Resource groups. Not in lists.
 	ID          string    `json:"id"`
-	Limited     bool      `json:"limited,omitzero"` // Limit its rights to the devices in groups.
-	Role        string    `json:"role"`             // You cannot grant rights that you lack.
+	Limited     bool      `json:"limited,omitzero"` // Limit its rights to the devices in groups. Only false lifts a limit.
+	Role        string    `json:"role"`
 }
 
 // TeamChange is as the API has it.
 type TeamChange struct {
-	Add    []string `json:"add,omitzero"`    // The ids or e-mail addresses of members.
-	Remove []string `json:"remove,omitzero"` // The ids or e-mail addresses of members.
+	Add          []string `json:"add,omitzero"`           // The ids or e-mail addresses of members.
+	BeyondGroups *bool    `json:"beyond_groups,omitzero"` // Allow that a team gives people more devices than the groups to which they are limited.
+	Remove       []string `json:"remove,omitzero"`        // The ids or e-mail addresses of members.
 }
 
 // TeamGives is as the API has it.
 type TeamGives struct {
-	Description string   `json:"description,omitzero"`
-	Groups      []string `json:"groups,omitzero"`  // Resource groups. Not in lists.
-	Limited     bool     `json:"limited,omitzero"` // Limit its rights to the devices in groups.
-	Role        string   `json:"role"`             // You cannot grant rights that you lack.
+	BeyondGroups bool     `json:"beyond_groups,omitzero"` // Allow that a team gives people more devices than the groups to which they are limited.
+	Description  string   `json:"description,omitzero"`
+	Groups       []string `json:"groups,omitzero"`  // Resource groups. Not in lists.
+	Limited      bool     `json:"limited,omitzero"` // Limit its rights to the devices in groups. Only false lifts a limit.
+	Role         string   `json:"role"`             // You cannot grant rights that you lack.
 }
 
 // Threshold is as the API has it.

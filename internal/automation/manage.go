@@ -110,7 +110,7 @@ func (s *Service) Replace(ctx context.Context, a iam.Actor, org auth.OrgID, name
 		warning.From(ctx).Add(earlierAlarms)
 	}
 	if x.ownerName() != old.ownerName() {
-		warning.From(ctx).Add("you are its owner now, so it runs with your rights")
+		warning.From(ctx).Add("you are its owner now")
 	}
 	return s.show(ctx, a, x)
 }

@@ -33,6 +33,11 @@ func (s *Service) resolve(ctx context.Context, a iam.Actor, org auth.OrgID, d De
 	if err := d.check(); err != nil {
 		return nil, err
 	}
+	reach, err := s.reachAfter(ctx, a, org, &d, old)
+	if err != nil {
+		return nil, err
+	}
+	a.Reach = reach
 	r, err := s.rightsFor(ctx, a, org, &d)
 	if err != nil {
 		return nil, err

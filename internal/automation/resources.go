@@ -58,7 +58,7 @@ var Resources = []resource.Resource{{
 	},
 	Config: []resource.Section{{
 		Name: "automations", Path: "/automations", Key: "name", Noun: "automation", Phase: resource.Rules, Permission: "command:publish",
-		Renamable: true, JSON: "state", Unordered: "devices to",
+		Renamable: true, Kept: "paused", JSON: "state", Unordered: "devices to",
 		When: isPortable, Ended: ended,
 		Needs: func(x resource.Object) []string {
 			return append(x.Texts("to"), x.Text("on_alarm"), x.Text("on_clear"), x.Text("report"))

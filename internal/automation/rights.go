@@ -2,11 +2,14 @@ package automation
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/device/desired"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -99,10 +102,71 @@ func (s *Service) ownerPermissions(ctx context.Context, x *record) (rights, erro
 		return r, errs.E(errs.Conflict, "its owner may not run it now: %s", errs.Message(err))
 	case err != nil:
 		return r, err
-	case r.limited && !x.isPersonal():
-		return r, errs.E(errs.Conflict, "its owner has been limited to groups; save it again to take it over")
+	case x.isPersonal() && x.namesTargets():
+		return r, nil // a run finds out whether the owner still has them
 	}
-	return r, nil
+	needs, _ := x.needs()
+	err = s.cfg.Access.CheckReach(ctx, x.owner.Actor(), x.org, rbac.Of(needs...))
+	if errors.Is(err, access.ErrReachLost) {
+		return r, errs.E(errs.Conflict, "its owner has been limited to fewer devices; give them back, or save it again to take it over")
+	}
+	return r, err
+}
+
+// namesTargets reports whether d names its devices, or their group.
+func (d *Definition) namesTargets() bool { return d.Group != "" || len(d.Devices) > 0 }
+
+// reachAfter returns the reach of an automation that replaces old: the actor's rights, for no more devices than old had.
+// A definition that names its devices or their group needs no such bound.
+func (s *Service) reachAfter(ctx context.Context, a iam.Actor, org auth.OrgID, d *Definition, old *record) (*iam.Reach, error) {
+	within := rbac.Rights{Set: rbac.All}
+	if old.owner.Reach != nil && !d.namesTargets() {
+		held, err := s.cfg.Access.RightsOfReach(ctx, org, old.owner.Reach)
+		if err != nil {
+			return nil, err
+		}
+		needs, _ := old.needs()
+		within.Limited, within.Groups = held.Reach(needs[0])
+	}
+	return s.cfg.Access.NewReach(ctx, a, org, within)
+}
+
+// ConvertReach gives the automations from before stored format 20 a reach. For a personal one, that is its owner's present rights.
+// The others were made for all devices, and have waited while their owner was limited.
+func ConvertReach(ctx context.Context, db store.DB) error {
+	type row struct{ org, id, namespace, rights string }
+	fields := func(x *row) []any { return []any{&x.org, &x.id, &x.namespace, &x.rights} }
+	all, err := store.Collect(ctx, db, fields, `SELECT org, id, namespace, rights FROM automation WHERE rights NOT LIKE '%"reach":%'`)
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	return db.Update(ctx, func(tx *store.Tx) error {
+		for _, x := range all {
+			var owner iam.StoredActor
+			if json.Unmarshal([]byte(x.rights), &owner) != nil {
+				continue // readRecords reports it
+			}
+			owner.Reach, err = records.ReachOfOwner(ctx, tx, auth.OrgID(x.org), owner)
+			if err != nil {
+				return err
+			}
+			if owner.Reach == nil {
+				continue // it waits until somebody saves it
+			}
+			if x.namespace == "" {
+				owner.Reach = &iam.Reach{Parts: []iam.ReachPart{{Permissions: owner.Reach.Held().Set().String()}}}
+			}
+			rights, err := json.Marshal(owner)
+			if err != nil {
+				return err
+			}
+			const q = `UPDATE automation SET rights = $4 WHERE org = $1 AND id = $2 AND rights = $3`
+			if err := store.Exec(ctx, tx, q, x.org, x.id, x.rights, string(rights)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 func (x *record) checkGroup(ctx context.Context, tx *store.Tx) error {

@@ -8,6 +8,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 func TestCustomersStayApart(t *testing.T) {
@@ -159,4 +160,30 @@ func TestLimitedOwnerLosesDeviceMidway(t *testing.T) {
 	leave("a1")
 	w.runNow("on")
 	w.matches(w.runs("on"), ".* / done: no device in its owner's groups meets its condition")
+}
+
+func TestAutomationKeepsItsReach(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	d := lights("on", "18:00")
+	d.Group, d.Type = "", "lamp"
+	ann := w.member("ann", "member", "acme")
+	w.create(ann, d)
+	w.exec(`UPDATE automation SET rights = $1`, `{"principal":`+string(require.Value(json.Marshal(ann.Principal)))+`}`) // as in format 19
+	require.OK(t, ConvertReach(store.ForAll(t.Context()), w.cfg.DB))
+
+	w.exec(`UPDATE member SET limited = FALSE WHERE person = 'ann'`)
+	w.runNow("on")
+	d.At = "19:00"
+	require.Value(w.Replace(w.ctx(), ann, w.org, "on", d))
+	w.runNow("on")
+	w.matches(w.sent("a1")+"/"+w.sent("r1"), "on on/")
+
+	w.exec(`UPDATE member SET limited = TRUE WHERE person = 'ann'`)
+	w.exec(`UPDATE resource_group_holder SET group_id = 'rival' WHERE holder = 'ann'`)
+	w.refused(iamtest.Second(w.Start(w.ctx(), w.owner, w.org, "on", "", false)), "limited to fewer devices")
+	d.Group = "rival"
+	require.Value(w.Replace(w.ctx(), ann, w.org, "on", d))
+	w.runNow("on")
+	w.matches(w.sent("r1"), "on")
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/duration"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
 func appCommand(e *env) *cobra.Command {
@@ -65,16 +67,38 @@ type rights struct {
 	only    []string
 	limited bool
 	groups  []string
+	beyond  bool
 }
 
 func (x *rights) flags(c *cobra.Command, role string) {
 	c.Flags().StringVar(&x.role, "role", role, "the role that limits its permissions (keepmq role list)")
 	c.Flags().StringSliceVar(&x.groups, "group", nil, "a resource group it is limited to; repeatable")
-	c.Flags().BoolVar(&x.limited, "limited", false, "only with the devices of its resource groups, even if it has none")
+	c.Flags().BoolVar(&x.limited, "limited", false, "only with the devices of --group, even if there is none; --limited=false: with all")
 }
 
 // isLimited reports whether the rights cover only the devices of groups.
 func (x *rights) isLimited() bool { return x.limited || len(x.groups) > 0 }
+
+// namedLimit returns the field that lifts a limit to groups, if the flags name the limit. Otherwise a request keeps it.
+func namedLimit(c *cobra.Command) explicit {
+	return explicit{"limited": false}.ifGiven(c)
+}
+
+func (x *rights) beyondFlag(c *cobra.Command) {
+	c.Flags().BoolVar(&x.beyond, "beyond-groups", false, "allow that a team gives people more devices than their own groups have")
+}
+
+// keepRole gives x the present role of an item, unless --role names another. unread is the error of reading the item.
+func (x *rights) keepRole(c *cobra.Command, role string, unread error) error {
+	switch {
+	case c.Flags().Changed("role"):
+		return nil
+	case unread != nil && resource.UnlessAbsent(unread) == nil:
+		return usage(c, "it does not exist yet, so give --role")
+	}
+	x.role = role
+	return unread
+}
 
 func appCreate(e *env) *cobra.Command {
 	var x rights
@@ -123,30 +147,25 @@ func appList(e *env) *cobra.Command {
 func appRights(e *env) *cobra.Command {
 	var x rights
 	c := newCommand("set KEY [--role ROLE]", "Set the role of an API key, limited by your own permissions", args(1, 1))
-	c.Long = "You become the key's owner. Without --role, it keeps the rights that you do not mention."
+	c.Long = "You become the key's owner. It keeps the rights that you do not mention."
 	x.flags(c, "")
 	c.Flags().StringSliceVar(&x.only, "only", nil, "restrict it to this permission, for example device:read; repeatable")
+	wholeRole := c.Flags().Bool("whole-role", false, "lift --only")
+	c.MarkFlagsMutuallyExclusive("only", "whole-role")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
-		before, err := r.api().GetApp(ctx, r.org, a[0]) // see replaceRights
 		if !c.Flags().Changed("role") {
+			before, err := r.api().GetApp(ctx, r.org, a[0])
 			if err != nil {
 				return err
 			}
-			x.keepUnmentioned(c, before)
+			x.role = before.Role
 		}
-		in := client.AppRights{
-			Role:        x.role,
-			Limited:     new(x.isLimited()),
-			Groups:      unlessEmpty(x.groups),
-			Permissions: unlessEmpty(x.only),
+		in := client.AppRights{Role: x.role, Groups: unlessEmpty(x.groups), Permissions: unlessEmpty(x.only)}
+		in.Limited = ifGiven(c, "limited", x.isLimited())
+		if *wholeRole {
+			in.Permissions = []string{}
 		}
-		change := client.AppChange{Rights: &in}
-		after, err := r.api().UpdateApp(ctx, r.org, a[0], change)
-		x.groups, x.only = after.Groups, after.Permissions // a key that is taken over keeps its limits
-		before.Limited = before.Limited && !after.Limited
-		return e.replaceRights(c, rights{limited: before.Limited, groups: before.Groups, only: before.Permissions}, x, func() error {
-			return answerOf(after, err).print(e, e.printApp)
-		})
+		return answerOf(r.api().UpdateApp(ctx, r.org, a[0], client.AppChange{Rights: &in})).print(e, e.printApp)
 	})
 }
 
@@ -157,15 +176,6 @@ func appRotate(e *env) *cobra.Command {
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		return answerOf(r.api().RotateAppToken(ctx, r.org, a[0], x.in())).print(e, e.printToken)
 	})
-}
-
-// keepUnmentioned gives x the role of an API key, and those of its limits for which no flag was given.
-func (x *rights) keepUnmentioned(c *cobra.Command, key client.App) {
-	x.role = key.Role
-	takeIf(!c.Flags().Changed("only"), &x.only, key.Permissions)
-	if !c.Flags().Changed("group") && !c.Flags().Changed("limited") {
-		x.limited, x.groups = key.Limited, key.Groups
-	}
 }
 
 func serviceCommand(e *env) *cobra.Command {
@@ -192,19 +202,19 @@ func serviceList(e *env) *cobra.Command {
 func serviceSet(e *env) *cobra.Command {
 	var x rights
 	var about string
-	c := newCommand("set NAME --role ROLE", "Create a service account or change its role", args(1, 1))
+	c := newCommand("set NAME [--role ROLE]", "Create or change a service account", args(1, 1))
 	c.Example = "  keepmq service set ci --role PD_DEVELOPER_USER --description 'deploys devices'\n" +
 		"  keepmq app create runner-1 --service ci --expires 90d"
 	x.flags(c, "")
 	c.Flags().StringVar(&about, "description", "", "what it is for")
-	_ = c.MarkFlagRequired("role") // it is there
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		before, err := r.api().GetService(ctx, r.org, a[0])
+		if err := x.keepRole(c, before.Role, err); err != nil {
+			return err
+		}
 		in := client.ServiceGives{Description: about, Role: x.role, Limited: x.isLimited(), Groups: unlessEmpty(x.groups)}
-		before, _ := r.api().GetService(ctx, r.org, a[0]) // see replaceRights
 		takeIf(!c.Flags().Changed("description"), &in.Description, before.Description)
-		return e.replaceRights(c, rights{limited: before.Limited, groups: before.Groups}, x, func() error {
-			return answerOf(r.api().PutService(ctx, r.org, a[0], in)).print(e, e.printService)
-		})
+		return answerOf(r.apiWith(namedLimit(c)).PutService(ctx, r.org, a[0], in)).print(e, e.printService)
 	})
 }
 
@@ -216,7 +226,7 @@ func signInAppCommand(e *env) *cobra.Command {
 
 func signInAppSet(e *env) *cobra.Command {
 	var in client.SignInAppSettings
-	c := newCommand("set ID --redirect URL --may PERMISSION", "Create or replace an OAuth application", args(1, 1))
+	c := newCommand("set ID --redirect URL --may PERMISSION", "Create or change an OAuth application", args(1, 1))
 	c.Long = "The application sends people to the server's /authorize (OAuth 2.1, authorization code with PKCE),\n" +
 		"where they approve its access. The metadata at\n" +
 		"/.well-known/oauth-authorization-server and its client id are all it needs. It has no secret."
@@ -226,8 +236,18 @@ func signInAppSet(e *env) *cobra.Command {
 	f.StringVar(&in.Name, "name", "", "the name shown to people who approve it")
 	f.StringArrayVar(&in.Redirects, "redirect", nil, "an allowed redirect URI; repeatable")
 	f.StringSliceVar(&in.Permissions, "may", nil, "the permissions that it may request, as in role show")
-	f.BoolVar(&in.Disabled, "disabled", false, "disable the application and revoke its tokens")
+	f.BoolVar(&in.Disabled, "disabled", false, "disable the application and revoke its tokens; --disabled=false enables it")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+		all, err := r.api().ListSignInApps(ctx, r.org)
+		if err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(all.Items, func(x client.SignInApp) bool { return x.ID == a[0] }); i >= 0 {
+			takeIf(!f.Changed("name"), &in.Name, all.Items[i].Name)
+			takeIf(!f.Changed("redirect"), &in.Redirects, all.Items[i].Redirects)
+			takeIf(!f.Changed("may"), &in.Permissions, all.Items[i].Permissions)
+			takeIf(!f.Changed("disabled"), &in.Disabled, all.Items[i].Disabled)
+		}
 		return answerOf(r.api().PutSignInApp(ctx, r.org, a[0], in)).print(e, func(x client.SignInApp) error {
 			return e.facts("Application", x.ID, "Client id", x.ClientID, "Name", x.Name, "State", useState(x.Disabled),
 				"Sent back to", strings.Join(x.Redirects, ", "), "May", strings.Join(x.Permissions, ", "))

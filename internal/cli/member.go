@@ -70,9 +70,21 @@ func memberTerms(m client.Member) string {
 	return text
 }
 
+// memberDevices says which devices a member has, also through teams.
+func memberDevices(m client.Member) string {
+	own := inGroups(m.Limited, m.Groups)
+	switch {
+	case len(m.AlsoReaches) == 0:
+		return own
+	case len(m.Groups) == 0:
+		return strings.Join(m.AlsoReaches, "; ")
+	}
+	return strings.Join(m.AlsoReaches, "; ") + "; by their own role, those " + own
+}
+
 func (e *env) printMember(m client.Member) error {
 	return e.facts("Person", m.Person, "Name", m.Name, "E-mail", memberEmail(m), "Second factor", has(m.SecondFactor),
-		"Organisation", m.Org, "Role", m.Role, "Devices", inGroups(m.Limited, m.Groups), "Teams", strings.Join(m.Teams, " "),
+		"Organisation", m.Org, "Role", m.Role, "Devices", memberDevices(m), "Teams", strings.Join(m.Teams, " "),
 		"State", m.State, "Until", membershipEnd(m), "Single sign-on", memberTerms(m))
 }
 
@@ -100,6 +112,7 @@ func memberUpdate(e *env) *cobra.Command {
 	var until time.Duration
 	c := newCommand("set PERSON", "Change what a member may do, and for how long", args(1, 1))
 	x.flags(c, "")
+	x.beyondFlag(c)
 	c.Flags().BoolVar(&disable, "disable", false, "suspend the member")
 	c.Flags().BoolVar(&enable, "enable", false, "end the suspension")
 	c.Flags().Var(duration.NewFlag(&until, 0), "expires", "how long the membership lasts from now, for example 72h")
@@ -128,16 +141,8 @@ func memberUpdate(e *env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := answerOf(r.apiWith(fields).UpdateMember(ctx, r.org, a[0], in)).print(e, e.printMember); err != nil {
-			return err
-		}
-		if !x.isLimited() {
-			return nil
-		}
-		if changed, err := r.api().GetMember(ctx, r.org, a[0]); err == nil {
-			e.warnOfWiderTeams(ctx, r, changed.Teams)
-		}
-		return nil
+		in.BeyondGroups = unlessZero(x.beyond)
+		return answerOf(r.apiWith(fields).UpdateMember(ctx, r.org, a[0], in)).print(e, e.printMember)
 	})
 }
 
@@ -152,13 +157,14 @@ func memberInvite(e *env) *cobra.Command {
 		"give it to them. Whoever has the code becomes a member: with keepmq member join if they have signed in already,\nelse with keepmq login --join NAME." +
 		" A new invitation replaces an open one to the same address."
 	x.flags(c, "PD_READER_USER")
+	x.beyondFlag(c)
 	c.Flags().StringSliceVar(&teams, "team", nil, "a team to add them to; repeatable")
 	c.Flags().BoolVar(&byHand, "by-hand", false, "send no e-mail; print the code")
 	c.Flags().Var(duration.NewFlag(&life, 7*24*time.Hour), "expires", "how long the code is valid")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		in := client.NewInvitation{
 			Email: a[0], TtlSeconds: int64(life / time.Second), Teams: unlessEmpty(teams),
-			Role: x.role, Limited: x.isLimited(), Groups: unlessEmpty(x.groups),
+			Role: x.role, Limited: x.isLimited(), Groups: unlessEmpty(x.groups), BeyondGroups: x.beyond,
 		}
 		fields := explicit{"ttl_seconds": 0}
 		if byHand {
@@ -170,9 +176,6 @@ func memberInvite(e *env) *cobra.Command {
 			return e.facts("Invitation", i.ID, "For", i.Email, "Role", i.Role, "Devices", inGroups(i.Limited, i.Groups),
 				"Teams", strings.Join(i.Teams, " "), "Valid until", i.Expires.UTC().Format(time.RFC3339), "Code", i.Code)
 		})
-		if err == nil && x.isLimited() {
-			e.warnOfWiderTeams(ctx, r, teams)
-		}
 		if err == nil && !e.json {
 			if mailed {
 				e.note("The e-mail is queued; keepmq member invitations shows its delivery status.")

@@ -42,6 +42,8 @@ func routeFlags(c *cobra.Command, in *client.RouteChange) {
 	f.StringVar(&in.Delivery, "delivery", "", "to Kafka: exactly-once (default), or at-least-once without transactions")
 	f.StringVar(&in.Fields, "fields", "", "for InfluxDB: typed (default) writes texts to CHANNEL_text, shared to CHANNEL")
 	f.Int64Var(&in.BatchSize, "batch-size", 0, "for HTTPS: the most messages in a request (default 500)")
+	f.StringSliceVar(&in.Groups, "group", nil, "carry only the messages of the devices in this resource group; repeatable")
+	f.Bool("limited", false, "--limited=false: carry the messages of all devices")
 	f.String("client-cert", "", "for Kafka: PEM file with a client certificate")
 	f.String("client-key", "", "PEM file with the private key of --client-cert")
 	c.Flags().String("authority", "", "PEM file with the CA of the other system's certificate (default: the system's)")
@@ -80,6 +82,7 @@ func (e *env) completeRoute(c *cobra.Command, in *client.RouteChange) (explicit,
 	if c.Flags().Changed("token-url") {
 		given["token_url"] = ""
 	}
+	in.Limited = ifGiven(c, "limited", c.Flag("limited").Value.String() == "true")
 	if c.Flags().Changed("batch-size") {
 		given["batch_size"] = 0
 	}
@@ -104,7 +107,7 @@ func routeCreate(e *env) *cobra.Command {
 	var x client.RouteChange
 	c := newCommand("create NAME --from FILTER --to DESTINATION", "Create a route", args(1, 1))
 	c.Long = "Every acknowledged message arrives: in PostgreSQL and Kafka exactly once, elsewhere at least once.\n" +
-		"The route has your rights. With a user name the password is asked for, or taken from $" + routePasswordVariable + ".\n" +
+		"The route has your devices, or those of --group. With a user name the password is asked for, or taken from $" + routePasswordVariable + ".\n" +
 		"For the URLs, see: keepmq manual destinations"
 	c.Example = "  keepmq route create archive --from 'site/#' --to postgres://db.example.com/plant --table readings\n" +
 		"  keepmq route create stream --from 'site/#' --to kafka://kafka.example.com:9093/telemetry\n" +
@@ -122,7 +125,7 @@ func routeCreate(e *env) *cobra.Command {
 			Name: a[0], From: x.From, To: x.To, Where: x.Where, Transform: x.Transform, Table: x.Table, Layout: x.Layout,
 			Username: x.Username, Password: x.Password, CA: x.CA, Sasl: x.Sasl, Region: x.Region, Key: x.Key,
 			Certificate: x.Certificate, TokenURL: x.TokenURL, Scope: x.Scope, Extensions: x.Extensions,
-			Delivery: x.Delivery, Fields: x.Fields, BatchSize: x.BatchSize,
+			Delivery: x.Delivery, Fields: x.Fields, BatchSize: x.BatchSize, Limited: x.Limited, Groups: x.Groups,
 		}
 		if *dryRun {
 			return answerOf(r.apiWith(given).CheckRoute(ctx, r.org, in)).print(e, func(x client.RouteCheck) error { return e.done("%s", x.Result) })
@@ -134,7 +137,8 @@ func routeCreate(e *env) *cobra.Command {
 func routeUpdate(e *env) *cobra.Command {
 	var x client.RouteChange
 	c := newCommand("set NAME", "Change a route, or take it over", args(1, 1))
-	c.Long = "The route keeps its backlog, and has your rights from now on. An empty value removes a setting other than --where.\n" +
+	c.Long = "The route keeps its backlog and its devices. An empty value removes a setting other than --where.\n" +
+		"You become its owner if you give no flag, or if its owner cannot run it.\n" +
 		"Waiting messages get the new settings. If a new --where or --transform leaves one out or fails, it gets the earlier ones.\n" +
 		"The command says what happens to them, and at a terminal it asks first."
 	c.Example = "  keepmq route set hot --where 'celsius > 90'\n  keepmq route set archive --password-stdin < password.txt"
@@ -219,7 +223,7 @@ func (e *env) printRoute(r client.Route) error {
 		"Route", r.Name, "From", r.From, "Where", r.Where, "Transform", r.Transform, "To", r.To, "Table", r.Table, "Layout", r.Layout,
 		"Not stored", strings.Join(s.Unstored, ", "),
 		"Fields", r.Fields, "Batch size", batchSize, "Token URL", r.TokenURL,
-		"User name", r.Username, "Delivery", guarantee, "Owner", first(r.OwnerName, r.Owner),
+		"User name", r.Username, "Delivery", guarantee, "Owner", first(r.OwnerName, r.Owner), "Devices", inGroups(valueOf(r.Limited), r.Groups),
 		"State", s.State, "Last error", routeError(s), "Lag", lag, "Rate", routeRate(s),
 		"Delivered", fmt.Sprint(s.Delivered), "Left out", fmt.Sprint(s.Filtered), "Failed", fmt.Sprint(s.Failed), "Dropped", dropped,
 	}

@@ -3,7 +3,9 @@ package cli
 import (
 	"cmp"
 	"context"
+	"net"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -96,11 +98,37 @@ func serverMailShow(e *env) *cobra.Command {
 	})
 }
 
+// keepMailSettings gives a request for the present host the settings that no flag names. The server keeps the secrets.
+func keepMailSettings(c *cobra.Command, in *client.NewMailServer, before client.MailServer) {
+	host, _, _ := net.SplitHostPort(before.Server) // which is empty without a mail server
+	if in.Server == host {
+		in.Server = before.Server
+	}
+	if host == "" || in.Server != before.Server && !strings.HasPrefix(in.Server, net.JoinHostPort(host, "")) {
+		return
+	}
+	omitted := func(flag string) bool { return !c.Flags().Changed(flag) }
+	takeIf(omitted("from"), &in.From, before.From)
+	takeIf(omitted("tls") && in.Server == before.Server, &in.TLS, before.TLS) // it follows from a new port
+	takeIf(omitted("username"), &in.Username, before.Username)
+	takeIf(omitted("authority"), &in.CA, before.CA)
+	takeIf(omitted("connections"), &in.Connections, before.Connections)
+	if in.Password != "" {
+		return // in place of OAuth
+	}
+	if omitted("tenant") && omitted("token-url") {
+		in.Tenant, in.TokenURL = before.Tenant, before.TokenURL
+	}
+	takeIf(omitted("client-id"), &in.ClientID, before.ClientID)
+	takeIf(omitted("scope"), &in.Scope, before.Scope)
+}
+
 func serverMailSet(e *env) *cobra.Command {
 	var in client.NewMailServer
 	var authority string
 	var stdin, secretStdin bool
-	c := newCommand("set HOST[:PORT] --from ADDRESS", "Set up the mail server, in place of all earlier settings", args(1, 1))
+	c := newCommand("set HOST[:PORT] --from ADDRESS", "Set up or change the mail server", args(1, 1))
+	c.Long = "With the same host, settings that you leave out stay as they are. Another host starts with none."
 	c.Example = "  keepmq server mail set smtp.example.com --from keepmq@example.com --username keepmq\n" +
 		"  keepmq server mail set smtp.office365.com --from mq@example.com --username mq@example.com --tenant example.com --client-id ID"
 	c.Flags().StringVar(&in.From, "from", "", "the sender's address, which may have a name")
@@ -136,6 +164,11 @@ func serverMailSet(e *env) *cobra.Command {
 			}
 			in.Password = password.Reveal()
 		}
+		before, err := r.api().GetMailServer(ctx)
+		if err != nil {
+			return err
+		}
+		keepMailSettings(c, &in, before)
 		if err := answerOf(r.api().SetMailServer(ctx, in)).print(e, e.printMailServer); err != nil {
 			return err
 		}

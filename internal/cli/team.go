@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -45,25 +46,30 @@ func teamShow(e *env) *cobra.Command {
 func teamSet(e *env) *cobra.Command {
 	var x rights
 	var about string
-	c := newCommand("set NAME --role ROLE", "Create a team or change its role", args(1, 1))
+	c := newCommand("set NAME [--role ROLE]", "Create or change a team", args(1, 1))
 	x.flags(c, "")
 	c.Flags().StringVar(&about, "description", "", "what it is for")
-	_ = c.MarkFlagRequired("role") // it is there
+	x.beyondFlag(c)
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
-		in := client.TeamGives{Description: about, Role: x.role, Limited: x.isLimited(), Groups: unlessEmpty(x.groups)}
-		before, _ := r.api().GetTeam(ctx, r.org, a[0]) // see replaceRights
+		before, err := r.api().GetTeam(ctx, r.org, a[0])
+		if err := x.keepRole(c, before.Role, err); err != nil {
+			return err
+		}
+		in := client.TeamGives{Description: about, Role: x.role, Limited: x.isLimited(), Groups: unlessEmpty(x.groups), BeyondGroups: x.beyond}
 		takeIf(!c.Flags().Changed("description"), &in.Description, before.Description)
-		return e.replaceRights(c, rights{limited: before.Limited, groups: before.Groups}, x, func() error {
-			return answerOf(r.api().PutTeam(ctx, r.org, a[0], in)).print(e, e.printTeam)
-		})
+		return answerOf(r.apiWith(namedLimit(c)).PutTeam(ctx, r.org, a[0], in)).print(e, e.printTeam)
 	})
 }
 
 // teamChange is add or remove.
 func teamChange(e *env, verb, short string) *cobra.Command {
 	c := newCommand(verb+" NAME PERSON…", short, args(2, 1000))
+	var x rights
+	if verb == "add" {
+		x.beyondFlag(c)
+	}
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
-		in := client.TeamChange{Add: a[1:]}
+		in := client.TeamChange{Add: a[1:], BeyondGroups: unlessZero(x.beyond)}
 		if verb == "remove" {
 			in = client.TeamChange{Remove: a[1:]}
 		}
@@ -106,11 +112,15 @@ func roleShow(e *env) *cobra.Command {
 
 func roleSet(e *env) *cobra.Command {
 	var about string
-	c := newCommand("set NAME PERMISSION...", "Create or replace a custom role", cobra.MinimumNArgs(2))
+	c := newCommand("set NAME PERMISSION...", "Create a custom role, or replace its permissions", cobra.MinimumNArgs(2))
 	c.Example = "  keepmq role set night-shift device:read event:receive alert:write"
 	c.Flags().StringVar(&about, "description", "", "what it is for")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		in := client.NewRole{Permissions: a[1:], Description: about}
+		all, _ := r.api().ListRoles(ctx, r.org) // whoever may not read roles has no description to keep
+		if i := slices.IndexFunc(all.Items, func(x client.Role) bool { return x.Name == a[0] && !x.Builtin }); i >= 0 {
+			takeIf(!c.Flags().Changed("description"), &in.Description, all.Items[i].Description)
+		}
 		return answerOf(r.api().PutRole(ctx, r.org, a[0], in)).print(e, e.printRole)
 	})
 }

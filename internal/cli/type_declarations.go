@@ -10,6 +10,7 @@ import (
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/textfile"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
 func typeCommands(e *env) *cobra.Command {
@@ -66,10 +67,11 @@ func typeSchemaSet(e *env) *cobra.Command {
 	var in client.EventSchema
 	var refuse bool
 	c := newCommand("set TYPE FILE", "Check a type's events against the JSON Schema in a file", args(2, 2))
-	c.Long = "It replaces the type's schema and its options. Without --refuse, an invalid event is accepted and listed by: keepmq explain refusals"
+	c.Long = "Options that you leave out stay as they are. Without --refuse, an invalid event is accepted and listed by: keepmq explain refusals"
 	c.Example = "  keepmq type schema set thermometer schema.json\n  keepmq type schema set thermometer schema.json --event status --refuse"
 	c.Flags().BoolVar(&refuse, "refuse", false, "refuse invalid events; a client of MQTT 3.1.1 that sends one with QoS 1 or 2 is disconnected")
 	c.Flags().StringArrayVar(&in.Events, "event", nil, "check only events with this name; may be repeated")
+	keepsEvents := allEventsFlag(c)
 	return withRun(c, func(ctx context.Context, a []string) error {
 		text, err := textfile.ReadText(a[1])
 		if err != nil {
@@ -86,10 +88,23 @@ func typeSchemaSet(e *env) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		before, err := r.api().GetEventSchema(ctx, r.org, a[0])
+		if err := resource.UnlessAbsent(err); err != nil {
+			return err
+		}
+		takeIf(keepsEvents(), &in.Events, before.Events)
+		takeIf(!c.Flags().Changed("refuse"), &in.OnInvalid, before.OnInvalid)
 		return answerOf(r.api().PutEventSchema(ctx, r.org, a[0], in)).print(e, func(s client.EventSchema) error {
 			return e.printSchemaFacts(a[0], s)
 		})
 	})
+}
+
+// allEventsFlag adds the flag that undoes --event. The result reports whether neither was given.
+func allEventsFlag(c *cobra.Command) (keepsEvents func() bool) {
+	all := c.Flags().Bool("all-events", false, "lift --event")
+	c.MarkFlagsMutuallyExclusive("event", "all-events")
+	return func() bool { return !*all && !c.Flags().Changed("event") }
 }
 
 func (e *env) printSchemaFacts(typ string, s client.EventSchema) error {

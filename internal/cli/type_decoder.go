@@ -22,6 +22,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/mqtt/decoder"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
 func typeDecoder(e *env) *cobra.Command {
@@ -130,11 +131,12 @@ func addProtoFile(files map[string]string, name, path string, folders []string) 
 func typeDecoderSet(e *env) *cobra.Command {
 	var flags decoderFlags
 	c := newCommand("set TYPE", "Decode a type's payloads by a layout or a Protobuf schema", args(1, 1))
-	c.Long = "It replaces the type's decoder and its options. History, validation and routes then see JSON. Subscribers still get the original bytes."
+	c.Long = "Options that you leave out stay as they are. History, validation and routes then see JSON. Subscribers still get the original bytes."
 	c.Example = "  keepmq type decoder set tracker --protobuf tracker.proto --message Position\n" +
 		"  keepmq type decoder set probe --layout 'celsius:i16be, humidity:u8, battery:u16le'"
 	flags.addTo(c)
 	c.Flags().StringArrayVar(&flags.in.Events, "event", nil, "decode only events with this name; may be repeated")
+	keepsEvents := allEventsFlag(c)
 	return withRun(c, func(ctx context.Context, a []string) error {
 		in, err := flags.read(c)
 		if err != nil {
@@ -144,6 +146,16 @@ func typeDecoderSet(e *env) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		before, err := r.api().GetDecoder(ctx, r.org, a[0])
+		if err := resource.UnlessAbsent(err); err != nil {
+			return err
+		}
+		omitted := func(flag string) bool { return !c.Flags().Changed(flag) }
+		takeIf(keepsEvents(), &in.Events, before.Events)
+		takeIf(omitted("message") && in.Layout == "", &in.Message, before.Message)
+		takeIf(omitted("field"), &in.Field, before.Field)
+		takeIf(omitted("encoding"), &in.Encoding, before.Encoding)
+		takeIf(omitted("port-field"), &in.PortField, before.PortField)
 		return answerOf(r.api().PutDecoder(ctx, r.org, a[0], in)).print(e, func(d client.Decoder) error { return e.printDecoder(a[0], d) })
 	})
 }

@@ -36,6 +36,8 @@ type Actor struct {
 	Unattended bool
 	// Ceiling, if set, is the rights of somebody else for whom a reads: it may then do only what both may.
 	Ceiling *rbac.Held
+	// Reach, if set, is that of the route, automation or link that acts as a.
+	Reach *Reach
 }
 
 // A StoredActor is whose rights some later work has, with what limited them in the request that set it up.
@@ -47,11 +49,13 @@ type StoredActor struct {
 	Within    auth.OrgID     `json:"within,omitempty"`
 	Scoped    bool           `json:"scoped,omitempty"`
 	Scope     []string       `json:"scope,omitempty"`
+	Reach     *Reach         `json:"reach,omitempty"`
 }
 
 // Stored returns the part of a that outlasts its request.
 func (a Actor) Stored() StoredActor {
-	return StoredActor{Principal: a.Principal, Verified: a.Verified, Provider: a.Provider, Within: a.Within, Scoped: a.Scoped, Scope: a.Scope.Names()}
+	return StoredActor{Principal: a.Principal, Verified: a.Verified, Provider: a.Provider, Within: a.Within, Scoped: a.Scoped, Scope: a.Scope.Names(),
+		Reach: a.Reach}
 }
 
 // noOrg is an id that no organisation can have.
@@ -67,16 +71,16 @@ func (x StoredActor) Ended() StoredActor {
 // HasEnded reports whether x is a result of Ended.
 func (x StoredActor) HasEnded() bool { return x.Within == noOrg }
 
-// HandedTo returns the actor for work that passes from x to another owner. A scope that limited x stays.
+// HandedTo returns the actor for work that passes from x to another owner. Its reach, and a scope that limited x, stay.
 func (x StoredActor) HandedTo(to StoredActor) StoredActor {
-	to.Scoped, to.Scope = x.Scoped, x.Scope
+	to.Scoped, to.Scope, to.Reach = x.Scoped, x.Scope, x.Reach
 	return to
 }
 
 // Actor returns the actor as whom the server does the work.
 func (x StoredActor) Actor() Actor {
 	a := Actor{Principal: x.Principal, Verified: x.Verified, Provider: x.Provider, Within: x.Within, Scoped: x.Scoped, Unattended: true}
-	a.Scope = rbac.Stored(strings.Join(x.Scope, " "))
+	a.Scope, a.Reach = rbac.Stored(strings.Join(x.Scope, " ")), x.Reach
 	return a
 }
 

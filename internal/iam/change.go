@@ -58,6 +58,7 @@ func (r *Core) Change(ctx context.Context, a Actor, fn func(*store.Tx) (Effect, 
 
 // ChangeMany is Change for what does several things at once, each with its record.
 func (r *Core) ChangeMany(ctx context.Context, a Actor, fn func(*store.Tx) ([]Effect, error)) error {
+	fn = compared(ctx, fn)
 	if writes, ok := ctx.Value(pendingKey{}).(*pending); ok { // inside Atomically
 		*writes = append(*writes, fn)
 		return nil

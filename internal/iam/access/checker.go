@@ -22,6 +22,7 @@ type Checker interface {
 	HasRights(ctx context.Context, a iam.Actor, org auth.OrgID) (bool, error)
 	Receivers
 	Dependents
+	Reaches
 }
 
 // Receivers has the methods that decide who may receive readings and alerts.

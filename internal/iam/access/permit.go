@@ -37,6 +37,9 @@ func (r *Guard) Permit(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.
 	if r.core.Permitted != nil {
 		r.core.Permitted(a, org, p)
 	}
+	if p == rbac.MemberWrite {
+		ctx = compareExcess(ctx, org, h)
+	}
 	return ctx, h, r.checkScope(ctx, org, h, p, scope)
 }
 

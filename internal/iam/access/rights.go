@@ -31,13 +31,26 @@ func (r *Guard) Holder(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.H
 		h.System, h.Administrator, h.Rights = false, false, h.Rights.Within(rbac.Rights{Set: a.Scope})
 	}
 	if a.Ceiling != nil {
-		own := h.Rights
-		h.System, h.Administrator, h.Rights = false, false, nil
-		for _, part := range *a.Ceiling {
-			h.Rights = append(h.Rights, own.Within(part)...)
-		}
+		h = within(h, *a.Ceiling)
 	}
-	return h, err
+	if a.Reach == nil || err != nil {
+		return h, err
+	}
+	reach, err := r.RightsOfReach(ctx, org, a.Reach)
+	return within(h, reach), err
+}
+
+// within returns h with only the rights that most has too.
+func within(h rbac.Holder, most rbac.Held) rbac.Holder {
+	own := h.Rights
+	if h.System {
+		h.Member, own = true, rbac.Held{{Set: rbac.All}}
+	}
+	h.System, h.Administrator, h.Rights = false, false, nil
+	for _, part := range most {
+		h.Rights = append(h.Rights, own.Within(part)...)
+	}
+	return h
 }
 
 // HasRights reports whether a can use at least one permission in org as a member. Administering the server does not count.

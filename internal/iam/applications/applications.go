@@ -262,6 +262,12 @@ func (r *Service) SetApplicationRights(ctx context.Context, a iam.Actor, to reco
 		func(tx *store.Tx, p records.Application, h rbac.Holder, e *iam.Effect) error {
 			to := to // the transaction may run again
 			to.Name = p.Name
+			if to.KeepsLimit {
+				to.Limited, to.Groups = p.Limited, p.Groups
+			}
+			if to.KeepsPermissions {
+				to.Permissions = p.Permissions
+			}
 			if p.Maker.Kind == auth.Service {
 				to.Maker = p.Maker
 			}

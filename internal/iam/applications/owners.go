@@ -3,6 +3,7 @@ package applications
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -90,11 +91,12 @@ func (r *Service) keepLimits(ctx context.Context, tx *store.Tx, old records.Appl
 		}
 	}
 	var kept []string
-	if had.Limited && !to.Limited && len(to.Groups) == 0 {
+	namesGroups := !to.KeepsLimit && (to.Limited || len(to.Groups) > 0)
+	if had.Limited && !namesGroups && !(to.Limited && slices.Equal(to.Groups, had.Groups)) {
 		to.Limited, to.Groups = true, had.Groups
 		kept = append(kept, "to the groups ["+strings.Join(had.Groups, " ")+"]")
 	}
-	keepsPermissions := len(to.Permissions) == 0 && (to.Role == old.Role || len(old.Permissions) > 0)
+	keepsPermissions := (to.KeepsPermissions || len(to.Permissions) == 0) && (to.Role == old.Role || len(old.Permissions) > 0)
 	if common := asked.Set & had.Set; keepsPermissions && common != asked.Set && common != 0 {
 		to.Permissions = common.Names()
 		kept = append(kept, "to the permissions that it had")

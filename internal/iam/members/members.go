@@ -84,7 +84,12 @@ func (r *Service) Member(ctx context.Context, a iam.Actor, org auth.OrgID, perso
 		if err := side.CheckMember(ctx, tx, person); err != nil {
 			return records.Member{}, err
 		}
-		return records.ReadMember(ctx, tx, org, person)
+		m, err := records.ReadMember(ctx, tx, org, person)
+		if err != nil {
+			return m, err
+		}
+		m.Excess, err = access.DescribeExcess(ctx, tx, m)
+		return m, err
 	})
 	if err != nil {
 		return m, err
@@ -246,6 +251,9 @@ func (r *Service) SetMember(ctx context.Context, a iam.Actor, org auth.OrgID, pe
 			return e, err
 		}
 		if err := records.ReplaceGroupsOf(ctx, tx, changed.Principal(), changed.Groups); err != nil {
+			return e, err
+		}
+		if changed.Excess, err = access.DescribeExcess(ctx, tx, changed); err != nil {
 			return e, err
 		}
 		if IsRestricted(changed) {

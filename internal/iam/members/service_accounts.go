@@ -68,6 +68,10 @@ func (r *Service) PutService(ctx context.Context, a iam.Actor, s records.Service
 		return records.Service{}, err
 	}
 	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		old, absent := records.ReadService(ctx, tx, s.Org, s.ID)
+		if absent == nil && s.KeepsLimit {
+			s.Limited, s.Groups = old.Limited, old.Groups
+		}
 		e := iam.Effect{Org: s.Org, Action: "service.create", Target: s.ID, Detail: s.Detail()}
 		if _, err := records.ReadOrg(ctx, tx, s.Org); err != nil {
 			return e, err
@@ -80,9 +84,8 @@ func (r *Service) PutService(ctx context.Context, a iam.Actor, s records.Service
 			return e, err
 		}
 		s.Disabled, s.Created = false, r.core.Now()
-		old, err := records.ReadService(ctx, tx, s.Org, s.ID)
 		switch {
-		case err == nil:
+		case absent == nil:
 			if err := MayService(ctx, tx, h, old); err != nil {
 				return e, err
 			}
@@ -91,8 +94,8 @@ func (r *Service) PutService(ctx context.Context, a iam.Actor, s records.Service
 			}
 			e.Action, s.Disabled, s.Created = "service.update", old.Disabled, old.Created
 			e.Detail["before"] = old.Detail()
-		case errs.CodeOf(err) != errs.NotFound:
-			return e, err
+		case errs.CodeOf(absent) != errs.NotFound:
+			return e, absent
 		default:
 			if err := iam.CheckRoom(ctx, tx, s.Org, "service_account", maxServices); err != nil {
 				return e, err

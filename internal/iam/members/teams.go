@@ -78,6 +78,10 @@ func (r *Service) PutTeam(ctx context.Context, a iam.Actor, t records.Team) (rec
 		return records.Team{}, err
 	}
 	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		old, absent := records.ReadTeam(ctx, tx, t.Org, t.ID)
+		if absent == nil && t.KeepsLimit {
+			t.Limited, t.Groups = old.Limited, old.Groups
+		}
 		e := iam.Effect{Org: t.Org, Action: "team.create", Target: t.ID, Detail: t.Detail()}
 		if _, err := records.ReadOrg(ctx, tx, t.Org); err != nil {
 			return e, err
@@ -90,16 +94,15 @@ func (r *Service) PutTeam(ctx context.Context, a iam.Actor, t records.Team) (rec
 			return e, err
 		}
 		t.Created = r.core.Now()
-		old, err := records.ReadTeam(ctx, tx, t.Org, t.ID)
 		switch {
-		case err == nil:
+		case absent == nil:
 			if err := mayTeam(ctx, tx, a, h, old); err != nil {
 				return e, err
 			}
 			e.Action, t.Created = "team.update", old.Created
 			e.Detail["before"] = old.Detail()
-		case errs.CodeOf(err) != errs.NotFound:
-			return e, err
+		case errs.CodeOf(absent) != errs.NotFound:
+			return e, absent
 		default:
 			if err := iam.CheckRoom(ctx, tx, t.Org, "team", maxTeams); err != nil {
 				return e, err

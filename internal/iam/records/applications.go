@@ -33,6 +33,9 @@ type Application struct {
 	// key. A part of KeepMQ itself stands behind the first ones.
 	Maker auth.Principal
 
+	// These say that a change does not name Limited and Groups, or Permissions.
+	KeepsLimit, KeepsPermissions bool
+
 	// These are set where a key is shown to somebody.
 	Lapse     Lapse
 	Narrowed  bool      // it works, but its owner lacks some of its rights

@@ -32,9 +32,10 @@ type Member struct {
 	Provided     bool  // they come from such a provider
 	Terms        Terms // of a member who is Provided
 
-	AccountDisabled  bool   // by an administrator of the server
-	Locked           bool   // only set where a member is shown to somebody
-	UnconfirmedEmail string // without an Email: the address at which they were invited, or else the one that they sign in with
+	AccountDisabled  bool     // by an administrator of the server
+	Locked           bool     // only set where a member is shown to somebody
+	Excess           []string // what teams give them beyond their groups, in words; only set where one member is shown
+	UnconfirmedEmail string   // without an Email: the address at which they were invited, or else the one that they sign in with
 
 	InvitedEmail string `json:"-"` // of who was invited
 	Mailed       bool   `json:"-"` // the invitation was sent there, and to be had nowhere else

@@ -23,6 +23,8 @@ type Service struct {
 	Groups      []string
 	Disabled    bool
 	Created     time.Time
+
+	KeepsLimit bool // a change does not name Limited and Groups
 }
 
 // ServiceColumns lists the columns of one service, in the order ScanRow reads them.

@@ -2,6 +2,7 @@ package records
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"strings"
 	"time"
@@ -28,6 +29,8 @@ type Team struct {
 	Groups      []string // resource groups; not in a list
 	Created     time.Time
 	Members     int // how many it has; in a list only
+
+	KeepsLimit bool // a change does not name Limited and Groups
 }
 
 // TeamColumns lists the columns of one team, in the order ScanRow reads them.
@@ -90,4 +93,44 @@ func MemberParts(ctx context.Context, tx *store.Tx, m Member) ([]profile.Part, e
 		parts = append(parts, profile.Part{Rights: rights, From: fmt.Sprintf("the role %q of the team %q", t.Role, t.ID)})
 	}
 	return parts, nil
+}
+
+// ReadTeamDevices returns the limit to groups of each team.
+func ReadTeamDevices(ctx context.Context, tx *store.Tx, org auth.OrgID) (map[string]rbac.Rights, error) {
+	const q = `SELECT t.id, t.limited, COALESCE(h.group_id, '') FROM team t
+		LEFT JOIN resource_group_holder h ON h.org = t.org AND h.kind = $2 AND h.holder = t.id WHERE t.org = $1`
+	all := map[string]rbac.Rights{}
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
+		var id, group string
+		var limited bool
+		err := rows.Scan(&id, &limited, &group)
+		all[id] = rbac.Rights{Limited: limited, Groups: append(all[id].Groups, strings.Fields(group)...)}
+		return err
+	}, q, org, int64(teamHolder))
+	return all, errs.While("read the groups of teams", err)
+}
+
+// A LimitedInTeams is a member or an invitation that is limited to groups, and has teams.
+type LimitedInTeams struct {
+	ID            string // of the person or the invitation
+	IsInvitation  bool
+	Groups, Teams []string
+}
+
+// ReadLimitedInTeams returns all of an organisation.
+func ReadLimitedInTeams(ctx context.Context, tx *store.Tx, org auth.OrgID) (map[string]LimitedInTeams, error) {
+	const q = `SELECT m.person, FALSE, COALESCE(h.group_id, ''), x.team FROM team_member x JOIN member m ON m.org = x.org AND m.person = x.person
+			LEFT JOIN resource_group_holder h ON h.org = m.org AND h.kind = $2 AND h.holder = m.person WHERE x.org = $1 AND m.limited
+		UNION ALL SELECT id, TRUE, group_ids, teams FROM invitation WHERE org = $1 AND limited AND teams <> ''`
+	all := map[string]LimitedInTeams{}
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
+		var x LimitedInTeams
+		var groups, teams string
+		err := rows.Scan(&x.ID, &x.IsInvitation, &groups, &teams)
+		x.Groups = iam.Tidy(append(all[x.ID].Groups, strings.Fields(groups)...))
+		x.Teams = iam.Tidy(append(all[x.ID].Teams, strings.Fields(teams)...))
+		all[x.ID] = x
+		return err
+	}, q, org, int64(auth.Person))
+	return all, errs.While("read the teams of limited members", err)
 }

@@ -42,6 +42,10 @@ func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 		return Route{}, outage.Wrap(err)
 	}
 	r := &record{key: delivery.Key{Org: org, ID: newID()}, name: name, Created: now()}
+	r.Owner, err = s.ownerWithin(ctx, a, org, rbac.All, spec.Devices)
+	if err != nil {
+		return Route{}, err
+	}
 	return s.save(ctx, c, "route.create", r, p, func(all []*record) error {
 		if slices.ContainsFunc(all, func(other *record) bool { return other.name == name }) {
 			return errs.E(errs.Conflict, "route %q exists; change that one, or choose another name", name)
@@ -55,7 +59,7 @@ func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 
 func now() time.Time { return time.Now().UTC().Truncate(time.Microsecond) }
 
-// Update changes a route, which keeps its backlog and has the actor's rights from then on.
+// Update changes a route, which keeps its backlog. An empty change takes the route over; see ownerAfter.
 func (s *Service) Update(ctx context.Context, a iam.Actor, org auth.OrgID, name string, change Change) (Route, error) {
 	c, r, err := s.own(ctx, a, org, name)
 	if err != nil {
@@ -65,7 +69,12 @@ func (s *Service) Update(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 	if err != nil {
 		return Route{}, err
 	}
-	effects := s.effects(ctx, a, r, before, p, change.Backlog)
+	owner, err := s.ownerAfter(ctx, a, r, before, p, change)
+	if err != nil {
+		return Route{}, err
+	}
+	effects := s.effects(ctx, r, owner, before, p, change.Backlog)
+	r.Owner = owner
 	r.Earlier, err = s.revise(ctx, r, before, p, change.Backlog, now())
 	if err != nil {
 		return Route{}, err
@@ -175,8 +184,8 @@ func (r *remote) sameServer(other *remote) bool {
 	return a.URL.Scheme == b.URL.Scheme && a.URL.Host == b.URL.Host && a.URL.RawQuery == b.URL.RawQuery && samePath && sameOptions
 }
 
-// authorise checks that the actor may have a route with this plan, and returns the rights that the route would have.
-func (s *Service) authorise(ctx context.Context, a iam.Actor, org auth.OrgID, p *plan) (*rights, error) {
+// authorise checks that the actor may save a route with this owner and plan, and returns the rights that the route would have.
+func (s *Service) authorise(ctx context.Context, a iam.Actor, owner iam.StoredActor, org auth.OrgID, p *plan) (*rights, error) {
 	if a.MayStandBehind() != nil {
 		return nil, errs.E(errs.Denied, "an application that acts on your behalf cannot create or change routes; do it yourself")
 	}
@@ -185,12 +194,12 @@ func (s *Service) authorise(ctx context.Context, a iam.Actor, org auth.OrgID, p 
 			return nil, err
 		}
 	}
-	return s.rightsFor(ctx, a.Stored().Actor(), org, p)
+	return s.rightsFor(ctx, owner.Actor(), org, p)
 }
 
 // save stores a new or changed definition, if check accepts the organisation's stored routes.
 func (s *Service) save(ctx context.Context, c caller, action string, r *record, p *plan, check func([]*record) error) (Route, error) {
-	rights, err := s.authorise(ctx, c.actor, c.org, p)
+	rights, err := s.authorise(ctx, c.actor, r.Owner, c.org, p)
 	if err != nil {
 		return Route{}, err
 	}
@@ -198,7 +207,7 @@ func (s *Service) save(ctx context.Context, c caller, action string, r *record, 
 	if err != nil {
 		return Route{}, outage.Wrap(err)
 	}
-	r.Owner, r.Updated = c.actor.Stored(), now()
+	r.Updated = now()
 	if err := r.define(sealer, p); err != nil {
 		return Route{}, outage.Wrap(err)
 	}
@@ -248,6 +257,7 @@ func (r *record) detail() map[string]any {
 	settings["transform"] = r.Spec.Transform
 	settings["username"] = options.Username
 	settings["backlog"] = r.backlogChoice
+	settings["groups"] = strings.Join(r.devices().Groups, " ")
 	if block, _ := pem.Decode([]byte(options.Certificate)); block != nil {
 		settings["certificate"] = fmt.Sprintf("sha256:%x", sha256.Sum256(block.Bytes))
 	}

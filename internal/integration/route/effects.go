@@ -20,7 +20,7 @@ type edit struct {
 	name            string
 	before, after   Spec
 	choice          string // Change.Backlog
-	newOwner        bool
+	otherDevices    bool
 	waiting, failed int64
 	stalled         bool // the route is not delivering
 }
@@ -35,16 +35,20 @@ func (s *Service) Effects(ctx context.Context, a iam.Actor, org auth.OrgID, name
 	if err != nil {
 		return nil, err
 	}
-	return s.effects(ctx, a, r, before, after, change.Backlog), nil
+	owner, err := s.ownerAfter(ctx, a, r, before, after, change)
+	if err != nil {
+		return nil, err
+	}
+	return s.effects(ctx, r, owner, before, after, change.Backlog), nil
 }
 
-func (s *Service) effects(ctx context.Context, a iam.Actor, r *record, before, after *plan, choice string) []string {
+func (s *Service) effects(ctx context.Context, r *record, owner iam.StoredActor, before, after *plan, choice string) []string {
 	status, err := s.cfg.Runner.Status(ctx, r.key)
 	if err != nil { // an outage must not keep anybody from mending the route
 		return []string{"The backlog cannot be counted now. What waits there stays, unless --backlog " + ApplyBacklog + " leaves it out."}
 	}
 	return edit{
-		name: r.name, before: before.spec, after: after.spec, choice: choice, newOwner: r.Owner.Principal != a.Principal,
+		name: r.name, before: before.spec, after: after.spec, choice: choice, otherDevices: !r.devices().equal(devicesIn(owner.Reach.Held())),
 		waiting: status.Lag, failed: status.Failed, stalled: r.paused || status.Failing,
 	}.effects()
 }
@@ -129,8 +133,8 @@ func (e edit) onWaiting() []string {
 	case was && !is:
 		all = append(all, "will be stored as messages, and not as readings.")
 	}
-	if e.newOwner {
-		all = append(all, "will be delivered with your rights. Those that you may not receive will be left out.")
+	if e.otherDevices {
+		all = append(all, "will be delivered for the new choice of devices. Those of other devices will be left out.")
 	}
 	return all
 }

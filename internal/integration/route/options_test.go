@@ -105,6 +105,7 @@ func TestOlderInfluxRouteKeepsItsFields(t *testing.T) {
 	require.OK(t, f.cfg.DB.Update(ctx, func(tx *store.Tx) error { return old.write(ctx, tx) }))
 	f.create("new", spec)
 	require.OK(t, ConvertFields(ctx, f.cfg.DB))
+	require.OK(t, ConvertReach(ctx, f.cfg.DB))
 	for name, want := range map[string]string{"old": destination.SharedFields, "new": ""} {
 		if r := f.update(name, Change{Where: new("true")}); r.Options.Fields != want {
 			t.Errorf("the %s route has the fields %q", name, r.Options.Fields)

@@ -65,7 +65,7 @@ func (s *Service) Preview(ctx context.Context, a iam.Actor, org auth.OrgID, spec
 	if err != nil {
 		return nil, err
 	}
-	rights, err := s.authorise(ctx, a, org, p)
+	rights, err := s.authorise(ctx, a, a.Stored(), org, p)
 	if err != nil {
 		return nil, err
 	}

@@ -40,6 +40,9 @@ func (s *Service) ProbeChange(ctx context.Context, a iam.Actor, org auth.OrgID, 
 	if err != nil {
 		return "", err
 	}
+	if _, err := s.ownerAfter(ctx, a, r, before, p, change); err != nil {
+		return "", err
+	}
 	found, err := s.probe(ctx, a, org, p)
 	if err != nil {
 		return "", err
@@ -53,7 +56,7 @@ func (s *Service) ProbeChange(ctx context.Context, a iam.Actor, org auth.OrgID, 
 }
 
 func (s *Service) probe(ctx context.Context, a iam.Actor, org auth.OrgID, p *plan) (string, error) {
-	if _, err := s.authorise(ctx, a, org, p); err != nil {
+	if _, err := s.authorise(ctx, a, a.Stored(), org, p); err != nil {
 		return "", err
 	}
 	other := p.remote()

@@ -84,6 +84,7 @@ func (s *Service) entries(ctx context.Context, c caller) ([]entry, error) {
 
 func (r *record) route() Route {
 	route := Route{Name: r.name, Spec: r.Spec, Owner: r.Owner.Principal, Paused: r.paused, Created: r.Created, Updated: r.Updated}
+	route.Devices = new(r.devices())
 	route.ExactlyOnce = kindOf(r.Spec.To).With(r.Spec.Options).Transactional
 	return route
 }
@@ -111,8 +112,7 @@ func (s *Service) withStatus(ctx context.Context, c caller, e entry) Route {
 		status.Error = errs.Message(err)
 	}
 	if e.record != nil { // a route without messages has not yet noticed that its owner has lapsed
-		problem, _ := s.ownerProblem(ctx, e.record) // if the store fails, the runner's status is used
-		if problem != "" {
+		if problem := s.whyDenied(ctx, e.record); problem != "" {
 			status.State, status.Error = delivery.Denied, problem
 		}
 	}
@@ -125,6 +125,18 @@ func (s *Service) withStatus(ctx context.Context, c caller, e entry) Route {
 	status.Rejection = "" // Failed shows it to those who may receive the message
 	e.route.Status = status
 	return e.route
+}
+
+// whyDenied returns why a route may not run. If that cannot be found out, it returns "", and the runner's status is used.
+func (s *Service) whyDenied(ctx context.Context, r *record) string {
+	p, err := s.planOf(ctx, r)
+	if err != nil {
+		return ""
+	}
+	if _, err := s.ownerRights(ctx, r, p); errs.CodeOf(err) == errs.Denied {
+		return errs.Message(err)
+	}
+	return ""
 }
 
 // List returns the routes of an organisation by name, and then its actions and connectors.

@@ -90,15 +90,16 @@ func TestLaterMessagesGetOnlyTheNewSettings(t *testing.T) {
 	f.has("2")
 }
 
-func TestEditNamesANewDestinationAndOwner(t *testing.T) {
+func TestEditNamesANewDestinationAndOtherDevices(t *testing.T) {
 	f := start(t)
 	f.create("out", f.toReceiver("site/#"))
 	f.setPaused(true)
 	f.publish(meter1, "1")
 	other := f.key(records.Application{Org: ours, Role: rbac.Owner})
-	effects, err := f.Effects(t.Context(), other, ours, "out", Change{To: new(f.receiver.URL + "/new")})
+	require.Value(f.registry.Devices.CreateGroup(t.Context(), root, records.Group{Org: ours, ID: "hall"}))
+	effects, err := f.Effects(t.Context(), other, ours, "out", Change{To: new(f.receiver.URL + "/new"), Devices: NamedDevices(nil, []string{"hall"})})
 	require.OK(t, err)
-	if len(effects) != 2 || effects[0] != "1 waiting message will go to the new destination." || !strings.Contains(effects[1], "your rights") {
+	if len(effects) != 2 || effects[0] != "1 waiting message will go to the new destination." || !strings.Contains(effects[1], "other devices will be left out") {
 		t.Errorf("got %q", effects)
 	}
 	_, err = f.Effects(t.Context(), f.key(records.Application{Org: theirs, Role: rbac.Owner}), ours, "out", Change{})

@@ -2,6 +2,7 @@ package route
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -51,6 +52,9 @@ func (s *Service) ownerRights(ctx context.Context, route *record, p *plan) (*rig
 		return nil, errs.E(errs.Denied, "%s", problem)
 	}
 	r, err := s.rightsFor(ctx, route.Owner.Actor(), route.key.Org, p)
+	if errors.Is(err, access.ErrReachLost) {
+		return nil, errs.Wrap(errs.Denied, err, errs.Message(err)+"; give them back, or take the route over with keepmq route set")
+	}
 	switch errs.CodeOf(err) {
 	case errs.NotFound:
 		return nil, errs.Wrap(errs.Denied, err, ownerGone)
@@ -70,6 +74,9 @@ func (s *Service) rightsFor(ctx context.Context, a iam.Actor, org auth.OrgID, p 
 	}
 	r, err := s.rightsOf(ctx, a, org)
 	if err != nil {
+		return nil, err
+	}
+	if err := s.cfg.Access.CheckReach(ctx, a, org, p.needs(r.table)); err != nil {
 		return nil, err
 	}
 	if p.inbound == nil && !r.receivesSome(p.filter) {

@@ -1,8 +1,8 @@
 // Package route keeps the routes of organisations, and decides what each may carry.
 //
 // A route takes the messages on a topic filter, or the records of a Kafka topic, and writes those that meet
-// its condition to a destination, optionally transformed. It acts with the present rights of its owner, who
-// created it or last changed it. Its addresses, its password and its key are sealed, and every change is audited.
+// its condition to a destination, optionally transformed. It acts with the present rights of its owner, within
+// a reach of its own; see reach.go. Its addresses, its password and its key are sealed, and every change is audited.
 //
 // Package delivery does the work, and the other packages below this one are the kinds of destinations.
 package route
@@ -86,6 +86,7 @@ type Spec struct {
 	Options   destination.Options `json:"options"`
 	Password  secret.String       `json:"-"` // or the token, or the secret key; empty in a Route
 	Key       secret.String       `json:"-"` // of Options.Certificate; empty in a Route
+	Devices   *Devices            `json:"-"` // nil in a new route: all that its creator has
 }
 
 // A Change has the parts of a Spec that are to be replaced.
@@ -97,6 +98,7 @@ type Change struct {
 	TokenURL, Scope, Extensions               *string
 	Delivery, Fields                          *string
 	BatchSize                                 *int
+	Devices                                   *Devices
 
 	// Backlog is KeepBacklog, ApplyBacklog or empty. See revision.go.
 	Backlog string
@@ -106,7 +108,7 @@ type Change struct {
 type Route struct {
 	Name string
 	Spec
-	Owner auth.Principal // whose rights it has
+	Owner auth.Principal // on whose rights it runs
 	// OwnerName is the owner's, if that is a person. Only Get sets it.
 	OwnerName string
 	Paused    bool

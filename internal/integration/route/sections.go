@@ -17,11 +17,14 @@ import (
 
 var sections = []resource.Section{{
 	Name: "routes", Path: "/routes", Key: "name", Noun: "route", Phase: resource.Rules, Permission: "bridge:write",
-	Secrets: "password key", Addresses: "from to",
+	Secrets: "password key", Addresses: "from to", Kept: "limited groups", Unordered: "groups",
 	Impact: impact,
 	When:   func(route resource.Object) bool { return !route.Is("managed") },
 	Check:  refuseUserInfo,
 	Normalise: func(route resource.Object) {
+		if len(route.Texts("groups")) > 0 {
+			route.Set("limited", true)
+		}
 		if kindOf(route.Text("to")).Name == postgres.Kind.Name && route.Text("username") == defaultRole {
 			delete(route, "username")
 		}

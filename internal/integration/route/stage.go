@@ -117,7 +117,7 @@ func (s *stage) factsOf(text string) topicFacts {
 	return facts
 }
 
-var notReceived = delivery.Outcome{Verdict: delivery.Filter, Reason: "the route's owner may not receive this topic"}
+var notReceived = delivery.Outcome{Verdict: delivery.Filter, Reason: "this topic is beyond the route's devices or permissions"}
 
 var onlyReplayed = delivery.Outcome{Verdict: delivery.Filter, Reason: "a bridge has only sent this retained message again"}
 

@@ -130,7 +130,11 @@ func (r *record) write(ctx context.Context, tx *store.Tx) error {
 	if err != nil {
 		return fmt.Errorf("encode route: %w", err)
 	}
-	edition, err := decision.Edition(r.Spec)
+	var settings any = r.Spec
+	if devices := r.devices(); devices.Limited {
+		settings = []any{r.Spec, devices.Groups}
+	}
+	edition, err := decision.Edition(settings)
 	if err != nil {
 		return fmt.Errorf("encode route: %w", err)
 	}

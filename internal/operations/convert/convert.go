@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/device/mgmt"
+	"github.com/keepmq/keepmq/internal/automation"
 	"github.com/keepmq/keepmq/internal/integration/route"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -63,6 +64,9 @@ var steps = []step{
 	{format: 18, what: "lists of addresses", run: func(ctx context.Context, s State) error { return alert.MoveOldAddresses(ctx, s.DB) }},
 	{format: 18, what: "standing alarms", run: convertAlarms},
 	{format: 20, what: "details of devices", slow: true, run: sealDeviceDetails},
+	{format: 20, what: "the reach of routes", run: func(ctx context.Context, s State) error { return route.ConvertReach(ctx, s.DB) }},
+	{format: 20, what: "the reach of links", run: func(ctx context.Context, s State) error { return dashboard.ConvertReach(ctx, s.DB) }},
+	{format: 20, what: "the reach of automations", run: func(ctx context.Context, s State) error { return automation.ConvertReach(ctx, s.DB) }},
 }
 
 // Run takes all steps. One that fails, as with an organisation's damaged key, does not hold up the others.

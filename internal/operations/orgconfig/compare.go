@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -142,6 +143,14 @@ func (c *comparison) newChange(e *entry, before *live) *change {
 	fields := maps.Clone(e.fields)
 	for _, field := range x.kept {
 		fields[field] = before.fields[field]
+	}
+	kept := strings.Fields(e.kind.Kept)
+	if !slices.ContainsFunc(kept, func(field string) bool { return e.fields[field] != nil }) {
+		for field, value := range before.content() {
+			if slices.Contains(kept, field) {
+				fields[field] = value
+			}
+		}
 	}
 	x.after = e.kind.canonical(c.portable(e.kind, fields))
 	return x

@@ -30,6 +30,7 @@ type Section struct {
 
 	// Lists of fields, separated by white space.
 	Omit      string // these are not configuration
+	Kept      string // these stay as they are if a file names none of them
 	Unordered string // lists whose order means nothing
 	JSON      string // texts in JSON, which a file may write as YAML
 	Secrets   string // never printed, and never written in a file

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -37,7 +38,7 @@ var linkScope = rbac.Of(rbac.DeviceRead, rbac.EventReceive, rbac.CommandReceive,
 type LinkTerms struct {
 	Name   string
 	Device string        // the one device that a dashboard for a type is shown for; "": any. Without a Group, no panel shows another.
-	Group  string        // only the devices in this group; "": all that the maker sees
+	Group  string        // only the devices in this group; "": all that the maker saw
 	Life   time.Duration // 0: DefaultLinkLife
 	Embed  string        // the sites that may show it in a frame, with spaces or commas between them
 }
@@ -55,6 +56,7 @@ type Link struct {
 	orgName  string
 	verified bool
 	provider string
+	reach    *iam.Reach // nil only if its maker had gone before stored format 20
 }
 
 // LinkURL returns the address of the link with a token.
@@ -69,15 +71,19 @@ func hashOf(token secret.String) string {
 
 // readLinks returns the unexpired links that a condition on $3 selects, oldest first.
 func (s *Service) readLinks(ctx context.Context, tx *store.Tx, org auth.OrgID, condition, value string) ([]Link, error) {
-	const query = `SELECT id, name, dashboard, device, group_id, maker_kind, maker, verified, provider, created_at, expires_at, embed
+	const query = `SELECT id, name, dashboard, device, group_id, maker_kind, maker, verified, provider, created_at, expires_at, embed, reach
 		FROM dashboard_link WHERE org = $1 AND expires_at > $2 AND %s ORDER BY created_at, id`
 	all, err := store.List(ctx, tx, func(l *Link, row store.Scanner) error {
+		var reach []byte
 		err := row.Scan(&l.ID, &l.Name, &l.Dashboard, &l.Device, &l.Group, &l.Maker.Kind, &l.Maker.ID, &l.verified, &l.provider,
-			store.Time(&l.Created), store.Time(&l.Expires), &l.Embed)
+			store.Time(&l.Created), store.Time(&l.Expires), &l.Embed, &reach)
 		if l.Maker.Kind != auth.Person {
 			l.Maker.Org = org
 		}
-		return err
+		if err != nil || len(reach) == 0 {
+			return err
+		}
+		return json.Unmarshal(reach, &l.reach)
 	}, fmt.Sprintf(query, condition), org, s.Now().UnixMicro(), value)
 	return all, errs.While("read dashboard links", err)
 }
@@ -138,6 +144,10 @@ func (s *Service) CreateLink(ctx context.Context, a iam.Actor, org auth.OrgID, i
 	now := s.Now().UTC().Truncate(time.Microsecond)
 	l := Link{ID: newID(), Name: terms.Name, Dashboard: id, Device: terms.Device, Group: terms.Group, Embed: embed,
 		Maker: a.Principal, Created: now, Expires: now.Add(terms.Life), verified: a.Verified, provider: a.Provider}
+	l.reach, err = s.Access.NewReach(ctx, a, org, rbac.Rights{Set: linkScope})
+	if err != nil {
+		return Link{}, none, err
+	}
 	token := secret.New(rand.Text())
 	err = s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
 		if err := s.insertLink(ctx, tx, org, l, token); err != nil {
@@ -204,11 +214,15 @@ func (s *Service) insertLink(ctx context.Context, tx *store.Tx, org auth.OrgID, 
 			return err
 		}
 	}
+	reach, err := json.Marshal(l.reach)
+	if err != nil {
+		return err
+	}
 	const insert = `INSERT INTO dashboard_link (org, id, dashboard, name, hash, device, group_id, maker_kind, maker, verified, provider,
-			created_at, expires_at, embed)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14)`
+			created_at, expires_at, embed, reach)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15)`
 	_, err = tx.ExecContext(ctx, insert, org, l.ID, l.Dashboard, l.Name, hashOf(token), l.Device, l.Group,
-		int64(l.Maker.Kind), l.Maker.ID, l.verified, l.provider, l.Created.UnixMicro(), l.Expires.UnixMicro(), l.Embed)
+		int64(l.Maker.Kind), l.Maker.ID, l.verified, l.provider, l.Created.UnixMicro(), l.Expires.UnixMicro(), l.Embed, string(reach))
 	return errs.While("write dashboard link", err)
 }
 

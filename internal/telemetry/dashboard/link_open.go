@@ -39,7 +39,7 @@ func (s *Service) ReopenLink(ctx context.Context, org auth.OrgID, token secret.S
 
 // actor returns the actor with whose rights the link reads, for a visitor at an address.
 func (l Link) actor(org auth.OrgID, address string) iam.Actor {
-	a := iam.Actor{Principal: l.Maker, Address: address, Verified: l.verified, Scoped: true, Scope: linkScope}
+	a := iam.Actor{Principal: l.Maker, Address: address, Verified: l.verified, Scoped: true, Scope: linkScope, Reach: l.reach}
 	if l.provider != "" {
 		a.Provider, a.Within = l.provider, org
 	}
@@ -49,6 +49,9 @@ func (l Link) actor(org auth.OrgID, address string) iam.Actor {
 func (s *Service) linkView(ctx context.Context, org auth.OrgID, l Link, address, device string) (*View, error) {
 	c, err := s.caller(ctx, l.actor(org, address), org)
 	if err != nil {
+		return nil, withoutReason(err)
+	}
+	if err := s.checkReach(ctx, org, l); err != nil {
 		return nil, withoutReason(err)
 	}
 	c.limitTo(l)

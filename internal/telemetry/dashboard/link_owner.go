@@ -3,6 +3,7 @@ package dashboard
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
@@ -32,10 +33,54 @@ func (s *Service) linkProblem(ctx context.Context, org auth.OrgID, l Link) (prob
 	if err == nil {
 		_, err = s.stored(ctx, c, l.Dashboard)
 	}
+	if err == nil {
+		err = s.checkReach(ctx, org, l)
+	}
+	if errors.Is(err, access.ErrReachLost) {
+		return "it shows devices that its owner no longer has; give them back, or " + linkRemedy, nil
+	}
 	if isLinkRefusal(err) {
 		return "its owner may not see the dashboard now; give them the rights again or lift their lock, or " + linkRemedy, nil
 	}
 	return "", err
+}
+
+// checkReach refuses a link that would show only a part of its devices. One that names a group or a device shows that or nothing.
+func (s *Service) checkReach(ctx context.Context, org auth.OrgID, l Link) error {
+	if l.Group != "" || l.Device != "" {
+		return nil
+	}
+	return s.Access.CheckReach(ctx, l.actor(org, ""), org, rbac.Of(rbac.EventReceive))
+}
+
+// ConvertReach gives the links from before stored format 20 the present rights of their makers as their reach.
+func ConvertReach(ctx context.Context, db store.DB) error {
+	type row struct {
+		org   auth.OrgID
+		id    string
+		maker auth.Principal
+	}
+	fields := func(x *row) []any { return []any{&x.org, &x.id, &x.maker.Kind, &x.maker.ID} }
+	all, err := store.Collect(ctx, db, fields, `SELECT org, id, maker_kind, maker FROM dashboard_link WHERE reach = ''`)
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	return db.Update(ctx, func(tx *store.Tx) error {
+		for _, x := range all {
+			reach, err := records.ReachOfOwner(ctx, tx, x.org, iam.StoredActor{Principal: x.maker})
+			if err != nil {
+				return err
+			}
+			text, err := json.Marshal(reach)
+			if err != nil {
+				return err
+			}
+			if err := store.Exec(ctx, tx, `UPDATE dashboard_link SET reach = $3 WHERE org = $1 AND id = $2`, x.org, x.id, string(text)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 func isLinkRefusal(err error) bool { return err != nil && errors.Is(withoutReason(err), errNoLink) }

@@ -39,19 +39,40 @@ type App struct {
 // AppRights are what an API key may do.
 type AppRights struct {
 	Role        string   `json:"role" minLength:"1" maxLength:"36" doc:"The role that limits what it may do."`
-	Permissions []string `json:"permissions,omitempty" maxItems:"64" doc:"A subset of the role's permissions; absent: all of them."`
-	Limited     bool     `json:"limited,omitempty" doc:"Limit its rights to the devices in groups."`
-	Groups      []string `json:"groups,omitempty" maxItems:"10" doc:"Resource groups. Not in lists."`
+	Permissions []string `json:"permissions,omitempty" maxItems:"64" doc:"A subset of the role's permissions; none: all of them. Only [] lifts a subset."`
+	GroupLimit
+}
+
+// A GroupLimit says which devices some rights cover. A change that has neither field keeps both.
+type GroupLimit struct {
+	Limited *bool    `json:"limited,omitempty" doc:"Limit its rights to the devices in groups. Only false lifts a limit."`
+	Groups  []string `json:"groups,omitempty" maxItems:"10" doc:"Resource groups. Not in lists."`
+}
+
+func groupLimit(limited bool, groups []string) GroupLimit {
+	if !limited {
+		return GroupLimit{}
+	}
+	return GroupLimit{Limited: &limited, Groups: groups}
+}
+
+// read returns the limit that a request names. keeps says that it names none.
+func (x GroupLimit) read() (limited bool, groups []string, keeps bool) {
+	if x.Limited == nil {
+		return len(x.Groups) > 0, x.Groups, len(x.Groups) == 0
+	}
+	return *x.Limited, x.Groups, false
 }
 
 func (r AppRights) of(a records.Application) records.Application {
-	a.Role, a.Permissions, a.Limited, a.Groups = r.Role, r.Permissions, r.Limited, r.Groups
+	a.Role, a.Permissions, a.KeepsPermissions = r.Role, r.Permissions, r.Permissions == nil
+	a.Limited, a.Groups, a.KeepsLimit = r.read()
 	return a
 }
 
 func app(a records.Application) App {
 	x := App{Key: a.Key, Name: a.Name, Disabled: a.Disabled, Created: utc(a.Created),
-		AppRights: AppRights{Role: a.Role, Permissions: a.Permissions, Limited: a.Limited, Groups: a.Groups}}
+		AppRights: AppRights{Role: a.Role, Permissions: a.Permissions, GroupLimit: groupLimit(a.Limited, a.Groups)}}
 	if a.Maker.Kind != auth.System {
 		x.Maker = a.Maker.Kind.String() + ":" + a.Maker.ID
 	}
@@ -124,7 +145,7 @@ func (s *server) getApp(ctx context.Context, actor iam.Actor, in *InApp) (*body[
 // AppChange is what to change of an API key; what is left out stays.
 type AppChange struct {
 	Disabled *bool      `json:"disabled,omitempty" doc:"Disabled: connections are closed at once and new ones refused, also those of API keys that were made with it."`
-	Rights   *AppRights `json:"rights,omitempty" doc:"Replaces its rights. The caller becomes its owner. A key that changes its owner keeps the limits that this leaves out."`
+	Rights   *AppRights `json:"rights,omitempty" doc:"Its new rights. It keeps the limits that this leaves out. The caller becomes its owner."`
 }
 
 func (s *server) updateApp(ctx context.Context, actor iam.Actor, in *struct {
@@ -177,14 +198,14 @@ type Service struct {
 
 // ServiceGives is what a service account is for, and what its API keys may do.
 type ServiceGives struct {
-	Description string   `json:"description,omitempty" maxLength:"200"`
-	Role        string   `json:"role" minLength:"1" maxLength:"36" doc:"The most that its API keys may do. You cannot grant rights that you lack."`
-	Limited     bool     `json:"limited,omitempty" doc:"Limit its rights to the devices in groups."`
-	Groups      []string `json:"groups,omitempty" maxItems:"10" doc:"Resource groups. Not in lists."`
+	Description string `json:"description,omitempty" maxLength:"200"`
+	Role        string `json:"role" minLength:"1" maxLength:"36" doc:"The most that its API keys may do. You cannot grant rights that you lack."`
+	GroupLimit
 }
 
 func service(x records.Service) Service {
-	return Service{ID: x.ID, ServiceGives: ServiceGives{x.Description, x.Role, x.Limited, x.Groups}, Disabled: x.Disabled, Created: utc(x.Created)}
+	return Service{ID: x.ID, ServiceGives: ServiceGives{x.Description, x.Role, groupLimit(x.Limited, x.Groups)},
+		Disabled: x.Disabled, Created: utc(x.Created)}
 }
 
 type InService struct {
@@ -203,8 +224,9 @@ func (s *server) putService(ctx context.Context, actor iam.Actor, in *struct {
 	InService
 	Body ServiceGives
 }) (*body[Service], error) {
-	x, err := s.registry.Members.PutService(ctx, actor, records.Service{Org: in.org(), ID: in.Service, Description: in.Body.Description,
-		Role: in.Body.Role, Limited: in.Body.Limited, Groups: in.Body.Groups})
+	x := records.Service{Org: in.org(), ID: in.Service, Description: in.Body.Description, Role: in.Body.Role}
+	x.Limited, x.Groups, x.KeepsLimit = in.Body.read()
+	x, err := s.registry.Members.PutService(ctx, actor, x)
 	return reply(x, err, service)
 }
 

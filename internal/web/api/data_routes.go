@@ -21,7 +21,7 @@ func (s *server) dataRoutes(r router) {
 	create(r, "/orgs/{org}/routes", "create-route", "Create a route with the caller's rights", s.createRoute)
 	act(r, "/orgs/{org}/route-checks", "check-route", "Test the connection of a route without creating it", s.checkRoute)
 	single(r, one, "get-route", "Show a route", s.getRoute)
-	act(r, one+"/change", "change-route", "Change a route and take it over; its backlog is kept", s.changeRoute)
+	act(r, one+"/change", "change-route", "Change a route, or with an empty body take it over; its backlog is kept", s.changeRoute)
 	act(r, one+"/effects", "preview-route-change", "Say what a change would do to the backlog, without making it", s.previewRouteChange)
 	act(r, one+"/check", "check-route-change", "Test the connection of a route as it would be after a change", s.checkRouteChange)
 	act(r, one+"/accept", "accept-route-table", "Go on after a table, a column or the route's position has disappeared", s.acceptRouteTable)
@@ -55,6 +55,9 @@ type RouteSettings struct {
 	Delivery    string `json:"delivery,omitempty" doc:"To Kafka: exactly-once (default), or at-least-once for a service without transactions."`
 	Fields      string `json:"fields,omitempty" doc:"For InfluxDB: typed (default) writes texts to CHANNEL_text, and shared to CHANNEL."`
 	BatchSize   int    `json:"batch_size,omitempty" doc:"For HTTPS: the most messages in a request, up to 500. 0 or absent: 500."`
+
+	Limited *bool    `json:"limited,omitempty" nullable:"true" doc:"It carries only the messages of the devices in groups. Default: as its creator."`
+	Groups  []string `json:"groups,omitempty" doc:"Resource groups."`
 }
 
 // NewRoute is the request to create a route.
@@ -88,14 +91,26 @@ type RouteChange struct {
 	Fields      *string `json:"fields,omitempty"`
 	BatchSize   *int    `json:"batch_size,omitempty" doc:"0 restores the default."`
 
+	Limited *bool    `json:"limited,omitempty" nullable:"true" doc:"false gives it all devices. Without this and groups, it keeps its devices."`
+	Groups  []string `json:"groups,omitempty" doc:"The resource groups whose devices it has from now on."`
+
 	Backlog string `json:"backlog,omitempty" doc:"For waiting messages, keep: the earlier where and transform; apply: only the new. Default: both."`
+}
+
+func (x RouteChange) change() route.Change {
+	return route.Change{
+		From: x.From, To: x.To, Where: x.Where, Transform: x.Transform, Username: x.Username, Table: x.Table, Layout: x.Layout,
+		SASL: x.SASL, Region: x.Region, CA: x.CA, Password: x.Password, Certificate: x.Certificate, Key: x.Key,
+		TokenURL: x.TokenURL, Scope: x.Scope, Extensions: x.Extensions, Delivery: x.Delivery, Fields: x.Fields, BatchSize: x.BatchSize,
+		Devices: route.NamedDevices(x.Limited, x.Groups), Backlog: x.Backlog,
+	}
 }
 
 // Route delivers messages to another system or topic.
 type Route struct {
 	Name string `json:"name"`
 	RouteSettings
-	Owner       string      `json:"owner,omitempty" doc:"Whose rights it has: who created it or last changed it."`
+	Owner       string      `json:"owner,omitempty" doc:"On whose rights it runs: who created it or took it over."`
 	OwnerName   string      `json:"owner_name,omitempty" doc:"If that is a person. Lists leave it out."`
 	ExactlyOnce bool        `json:"exactly_once" doc:"Otherwise a message may arrive again, with the same id."`
 	Managed     bool        `json:"managed" doc:"It is an action or a connector of Watson's API, and is changed there."`
@@ -117,7 +132,7 @@ type RouteStatus struct {
 	MaxLagBytes int64      `json:"max_lag_bytes,omitempty"`
 	Rate        float64    `json:"rate" doc:"Messages delivered per second in the last ten seconds."`
 	Delivered   uint64     `json:"delivered"`
-	Filtered    uint64     `json:"filtered" doc:"Left out by the condition, or by the owner's rights."`
+	Filtered    uint64     `json:"filtered" doc:"Left out by the condition, or as beyond its devices."`
 	Failed      int64      `json:"failed" doc:"Messages now in the list of failed messages."`
 
 	Dropped       uint64 `json:"dropped" doc:"The sum of the next five."`
@@ -153,6 +168,9 @@ func routeOf(r route.Route) Route {
 			Expired: is.Expired, LostValues: is.LostValues, ChangedTexts: is.ChangedTexts, RepeatedValues: is.RepeatedValues,
 		},
 	}
+	if r.Devices != nil && r.Devices.Limited {
+		x.Limited, x.Groups = new(true), r.Devices.Groups
+	}
 	if !r.Managed {
 		x.Owner, x.OwnerName = r.Owner.String(), r.OwnerName
 	}
@@ -170,6 +188,7 @@ func (in InRoute) id() string { return in.Name }
 func (x NewRoute) spec() route.Spec {
 	return route.Spec{
 		From: x.From, To: x.To, Where: x.Where, Transform: x.Transform, Password: secret.New(x.Password), Key: secret.New(x.Key),
+		Devices: route.NamedDevices(x.Limited, x.Groups),
 		Options: destination.Options{
 			Username: x.Username, Table: x.Table, Layout: x.Layout, SASL: x.SASL, Region: x.Region, CA: x.CA,
 			Certificate: x.Certificate, TokenURL: x.TokenURL, Scope: x.Scope, Extensions: x.Extensions,
@@ -207,7 +226,7 @@ type inRouteChange struct {
 }
 
 func (s *server) changeRoute(ctx context.Context, actor iam.Actor, in *inRouteChange) (*body[Route], error) {
-	r, err := s.Routes.Update(ctx, actor, in.org(), in.Name, route.Change(in.Body))
+	r, err := s.Routes.Update(ctx, actor, in.org(), in.Name, in.Body.change())
 	return reply(r, err, routeOf)
 }
 
@@ -217,12 +236,12 @@ type RouteEffects struct {
 }
 
 func (s *server) previewRouteChange(ctx context.Context, actor iam.Actor, in *inRouteChange) (*body[RouteEffects], error) {
-	effects, err := s.Routes.Effects(ctx, actor, in.org(), in.Name, route.Change(in.Body))
+	effects, err := s.Routes.Effects(ctx, actor, in.org(), in.Name, in.Body.change())
 	return reply(RouteEffects{append([]string{}, effects...)}, err, same[RouteEffects])
 }
 
 func (s *server) checkRouteChange(ctx context.Context, actor iam.Actor, in *inRouteChange) (*body[RouteCheck], error) {
-	result, err := s.Routes.ProbeChange(ctx, actor, in.org(), in.Name, route.Change(in.Body))
+	result, err := s.Routes.ProbeChange(ctx, actor, in.org(), in.Name, in.Body.change())
 	return reply(RouteCheck{result}, err, same[RouteCheck])
 }
 

@@ -45,6 +45,7 @@ type Member struct {
 	Limited  bool       `json:"limited,omitempty" doc:"Limit its rights to the devices in groups."`
 	Groups   []string   `json:"groups,omitempty" doc:"Resource groups. Not in lists."`
 	Teams    []string   `json:"teams,omitempty" doc:"The person's teams, whose roles they also have. Omitted in lists."`
+	Excess   []string   `json:"also_reaches,omitempty" doc:"What their teams give them beyond their groups, in words. Omitted in lists."`
 	Disabled bool       `json:"disabled"`
 	Expires  *time.Time `json:"expires,omitempty" doc:"When the membership ends; absent: never."`
 	Created  time.Time  `json:"created"`
@@ -68,6 +69,7 @@ type MemberTerms struct {
 func member(m records.Member) Member {
 	x := Member{Org: string(m.Org), Person: m.Person, Name: m.Name, Email: m.Email, Factor: m.SecondFactor, Role: m.Role, Limited: m.Limited, Groups: m.Groups, Teams: m.Teams,
 		Disabled: m.Disabled, Created: utc(m.Created), Expires: optional(m.Expires), Unconfirmed: m.UnconfirmedEmail, State: m.State(time.Now())}
+	x.Excess = m.Excess
 	if t := m.Terms; m.Provided {
 		x.Terms = &MemberTerms{ProviderRole: t.ProviderRole, RoleLimit: t.RoleLimit, ProviderUntil: optional(t.ProviderUntil), End: optional(t.End)}
 		x.Terms.ProviderGroups, x.Terms.Invited = strings.Fields(t.ProviderLimit), t.Invited
@@ -95,13 +97,16 @@ type MemberChange struct {
 	Groups   *[]string  `json:"groups,omitempty" maxItems:"10" doc:"Replaces the resource groups."`
 	Disabled *bool      `json:"disabled,omitempty" doc:"Suspends the membership, and the API keys that the person owns."`
 	Expires  *time.Time `json:"expires,omitempty" doc:"When the membership ends; the year 1 (0001-01-01T00:00:00Z): never."`
+	Beyond
 }
 
 func (s *server) updateMember(ctx context.Context, actor iam.Actor, in *struct {
 	InMember
 	Body MemberChange
 }) (*body[Member], error) {
-	m, err := s.registry.Members.SetMember(ctx, actor, in.org(), in.Person, members.MemberChange(in.Body))
+	b := in.Body
+	change := members.MemberChange{Role: b.Role, Limited: b.Limited, Groups: b.Groups, Disabled: b.Disabled, Expires: b.Expires}
+	m, err := s.registry.Members.SetMember(b.allow(ctx), actor, in.org(), in.Person, change)
 	return reply(m, err, member)
 }
 
@@ -136,6 +141,7 @@ type NewInvitation struct {
 	Teams      []string `json:"teams,omitempty" maxItems:"10" doc:"Teams that the person will join. You cannot grant rights that you lack."`
 	ByMail     *bool    `json:"by_mail,omitempty" doc:"Send the code to the address, and show it to nobody else. Absent: if the server sends e-mail."`
 	TTLSeconds int64    `json:"ttl_seconds,omitempty" minimum:"3600" maximum:"2592000" default:"604800" doc:"Its lifetime."`
+	Beyond
 }
 
 // InvitationWithCode is a new invitation.
@@ -149,7 +155,7 @@ func (s *server) createInvitation(ctx context.Context, actor iam.Actor, in *inOr
 	if in.Body.ByMail != nil {
 		mailed = *in.Body.ByMail
 	}
-	i, code, err := s.registry.People.Invite(ctx, actor, people.Invitation{Mailed: mailed, Org: in.org(), Email: in.Body.Email, Role: in.Body.Role,
+	i, code, err := s.registry.People.Invite(in.Body.allow(ctx), actor, people.Invitation{Mailed: mailed, Org: in.org(), Email: in.Body.Email, Role: in.Body.Role,
 		Limited: in.Body.Limited, Groups: in.Body.Groups, Teams: in.Body.Teams}, time.Duration(in.Body.TTLSeconds)*time.Second)
 	if err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
@@ -21,21 +22,32 @@ func (s *server) teamRoutes(r router) {
 
 // Team is members of an organisation who have a role together.
 type Team struct {
-	ID string `json:"id"`
-	TeamGives
+	ID          string `json:"id"`
+	Description string `json:"description,omitempty"`
+	Role        string `json:"role"`
+	GroupLimit
 	Created time.Time `json:"created"`
 }
 
 // TeamGives is what a team is for, and gives its members beside their own rights.
 type TeamGives struct {
-	Description string   `json:"description,omitempty" maxLength:"200"`
-	Role        string   `json:"role" minLength:"1" maxLength:"36" doc:"You cannot grant rights that you lack."`
-	Limited     bool     `json:"limited,omitempty" doc:"Limit its rights to the devices in groups."`
-	Groups      []string `json:"groups,omitempty" maxItems:"10" doc:"Resource groups. Not in lists."`
+	Description string `json:"description,omitempty" maxLength:"200"`
+	Role        string `json:"role" minLength:"1" maxLength:"36" doc:"You cannot grant rights that you lack."`
+	GroupLimit
+	Beyond
+}
+
+// Beyond is the consent to a change that takes people beyond their groups.
+type Beyond struct {
+	BeyondGroups bool `json:"beyond_groups,omitempty" doc:"Allow that a team gives people more devices than the groups to which they are limited."`
+}
+
+func (x Beyond) allow(ctx context.Context) context.Context {
+	return access.AllowBeyondGroups(ctx, x.BeyondGroups)
 }
 
 func team(t records.Team) Team {
-	return Team{ID: t.ID, TeamGives: TeamGives{t.Description, t.Role, t.Limited, t.Groups}, Created: utc(t.Created)}
+	return Team{ID: t.ID, Description: t.Description, Role: t.Role, GroupLimit: groupLimit(t.Limited, t.Groups), Created: utc(t.Created)}
 }
 
 type InTeam struct {
@@ -49,8 +61,9 @@ func (s *server) putTeam(ctx context.Context, actor iam.Actor, in *struct {
 	InTeam
 	Body TeamGives
 }) (*body[Team], error) {
-	t, err := s.registry.Members.PutTeam(ctx, actor, records.Team{Org: in.org(), ID: in.Team, Description: in.Body.Description,
-		Role: in.Body.Role, Limited: in.Body.Limited, Groups: in.Body.Groups})
+	t := records.Team{Org: in.org(), ID: in.Team, Description: in.Body.Description, Role: in.Body.Role}
+	t.Limited, t.Groups, t.KeepsLimit = in.Body.read()
+	t, err := s.registry.Members.PutTeam(in.Body.allow(ctx), actor, t)
 	return reply(t, err, team)
 }
 
@@ -63,6 +76,7 @@ func (s *server) listTeamMembers(ctx context.Context, actor iam.Actor, in *InTea
 type TeamChange struct {
 	Add    []string `json:"add,omitempty" maxItems:"1000" doc:"The ids or e-mail addresses of members."`
 	Remove []string `json:"remove,omitempty" maxItems:"1000" doc:"The ids or e-mail addresses of members."`
+	Beyond
 }
 
 func (s *server) updateTeamMembers(ctx context.Context, actor iam.Actor, in *struct {
@@ -77,7 +91,7 @@ func (s *server) updateTeamMembers(ctx context.Context, actor iam.Actor, in *str
 			}
 		}
 	}
-	if err := s.registry.Members.ChangeTeamMembers(ctx, actor, in.org(), in.Team, in.Body.Add, in.Body.Remove); err != nil {
+	if err := s.registry.Members.ChangeTeamMembers(in.Body.allow(ctx), actor, in.org(), in.Team, in.Body.Add, in.Body.Remove); err != nil {
 		return nil, err
 	}
 	return s.listTeamMembers(ctx, actor, &in.InTeam)

@@ -74,6 +74,7 @@ type routePage struct {
 	Hidden   bool   // the viewer may receive no messages
 	Next     string // the address of the following failures
 	Form     routeForm
+	Scope    rights   // its devices
 	Effects  []string // of the posted settings on the backlog, which the viewer is to confirm
 	// Choosable says that the posted settings have another condition or transformation.
 	Choosable bool
@@ -112,6 +113,13 @@ func (s *server) showRoute(w http.ResponseWriter, r *http.Request, actor iam.Act
 		p.Next = pageOf("/routes/one", p.Org.ID, "route", name, "after", strconv.FormatInt(next, 10))
 	}
 	p.Form = newRouteForm(r, p.frame, p.Route.Spec)
+	if devices := cmp.Or(postedDevices(r), p.Route.Devices); devices != nil {
+		p.Scope.Limited = devices.Limited
+		p.Scope.Groups, err = s.groupTicks(ctx, actor, p.frame, devices.Groups)
+		if err != nil {
+			return err
+		}
+	}
 	if err := p.refused(s.tryRoute(r, actor, p.frame, &p.Form)); err != nil {
 		return err
 	}

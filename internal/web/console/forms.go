@@ -7,12 +7,16 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // A said is what a page says about the form that was sent last: what was done, or why
 // not. Part "said" shows it.
-type said struct{ Done, Wrong string }
+type said struct {
+	Done, Wrong string
+	AskBeyond   bool // the change would take somebody beyond their groups, so part "beyond" offers to allow that
+}
 
 // done is what a page says after a change that led to it. The address names one of
 // these, and so nobody makes a page say anything else.
@@ -66,7 +70,8 @@ func newSaid(r *http.Request) said { return said{Done: done[r.URL.Query().Get("d
 func (s *said) refused(err error) error {
 	switch errs.CodeOf(err) {
 	case errs.Invalid, errs.Denied, errs.NotFound, errs.Conflict, errs.Exhausted:
-		s.Wrong = errs.Message(err)
+		s.Wrong, s.AskBeyond = errs.Message(err), errs.ReasonOf(err) == errs.BeyondGroups
+		s.Wrong = strings.Replace(s.Wrong, access.BeyondGroupsRemedy, ". If that is meant, tick the box that allows it", 1)
 		return nil
 	}
 	return err

@@ -237,7 +237,7 @@ func (s *server) changeKey(w http.ResponseWriter, r *http.Request, actor iam.Act
 	key, done := r.PostFormValue("key"), "saved"
 	switch r.PathValue("what") {
 	case "rights":
-		a := records.Application{Org: org.ID, Key: key}
+		a := records.Application{Org: org.ID, Key: key, KeepsPermissions: true}
 		a.Role, a.Limited, a.Groups = given(r)
 		r = collectWarnings(r)
 		err = s.registry.Applications.SetApplicationRights(r.Context(), actor, a)

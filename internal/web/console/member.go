@@ -1,7 +1,6 @@
 package console
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"slices"
@@ -31,8 +30,6 @@ type memberPage struct {
 	State  string
 
 	LastReset time.Time // when a reset link last set the password
-
-	UnlimitedTeams []records.Team // that give a limited member all devices nevertheless
 }
 
 func (s *server) showMember(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
@@ -46,11 +43,6 @@ func (s *server) showMember(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	}
 	m := p.Member
 	p.State = m.State(time.Now())
-	if m.Limited && p.May("member:read") {
-		if p.UnlimitedTeams, err = s.unlimitedTeams(ctx, actor, p.Org.ID, m.Teams); err != nil {
-			return err
-		}
-	}
 	refused := r.PostFormValue("do") == "save" // the form comes back as it was sent
 	if refused {
 		m.Role, m.Limited, m.Groups = given(r)
@@ -80,7 +72,7 @@ func (s *server) showMember(w http.ResponseWriter, r *http.Request, actor iam.Ac
 func (s *server) changeMember(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
 	person, back, done := r.PathValue("person"), "/members/"+r.PathValue("person"), "saved"
 	yes, no := true, false
-	r = collectWarnings(r)
+	r = allowingBeyond(r)
 	set := func(c members.MemberChange) error {
 		_, err := s.registry.Members.SetMember(r.Context(), actor, org.ID, person, c)
 		return err
@@ -240,16 +232,13 @@ func (s *server) showInvite(w http.ResponseWriter, r *http.Request, actor iam.Ac
 
 // invite invites somebody. Where the server sends no e-mail, the link is shown this once.
 func (s *server) invite(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) error {
-	r = collectWarnings(r)
+	r = allowingBeyond(collectWarnings(r))
 	i := people.Invitation{Org: org.ID, Email: r.PostFormValue("email"), Mailed: s.registry.People.SendsMail()}
 	i.Role, i.Limited, i.Groups = given(r)
 	i.Teams = r.PostForm["team"]
 	days, err := strconv.Atoi(r.PostFormValue("days"))
 	if err != nil || days < 1 || days > 30 {
 		err = errs.E(errs.Invalid, "an invitation is valid for 1 to 30 days")
-	}
-	if err == nil {
-		err = s.checkTeamsKeepLimit(r.Context(), actor, i)
 	}
 	var code secret.String
 	if err == nil {
@@ -268,19 +257,6 @@ func (s *server) invite(w http.ResponseWriter, r *http.Request, actor iam.Actor,
 	p.Warnings = warning.From(r.Context()).Texts()
 	p.Link = &shown{"Give this link to " + i.Email, s.reached().URL + "/join/" + code.Reveal()}
 	return s.showInvite(w, r, actor, p, people.Invitation{Role: i.Role, Limited: i.Limited, Groups: i.Groups})
-}
-
-// checkTeamsKeepLimit refuses an invitation whose limit to groups one of its teams would undo.
-func (s *server) checkTeamsKeepLimit(ctx context.Context, actor iam.Actor, i people.Invitation) error {
-	if !i.Limited {
-		return nil
-	}
-	teams, err := s.unlimitedTeams(ctx, actor, i.Org, i.Teams)
-	if err != nil || len(teams) == 0 {
-		return err
-	}
-	return errs.E(errs.Invalid, "the team %s gives access to all devices, whichever groups you tick; "+
-		"clear the team, or add them to it after they have joined", teams[0].ID)
 }
 
 // changeMembers makes one change that concerns no single member.

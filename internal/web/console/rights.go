@@ -9,9 +9,9 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
-	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // A rights is the part of a form that gives rights: a role, and with which devices. Part
@@ -47,10 +47,16 @@ func (s *server) rightsFor(ctx context.Context, actor iam.Actor, f frame, role s
 		x.Role.Choices = append(x.Role.Choices, choice{r.Name, words})
 	}
 	x.Limited = limited
+	x.Groups, err = s.groupTicks(ctx, actor, f, groups)
+	return x, err
+}
+
+// groupTicks returns the groups that the person may choose, with some of them ticked.
+func (s *server) groupTicks(ctx context.Context, actor iam.Actor, f frame, groups []string) (ticks []tick, err error) {
 	var known []records.Group
 	if f.May("group:read") {
 		if known, _, err = s.registry.Devices.Groups(ctx, actor, f.Org.ID, iam.Page{Limit: 1000}); err != nil {
-			return x, err
+			return nil, err
 		}
 	}
 	for _, id := range groups { // what somebody has stays, whether or not it can be seen
@@ -59,9 +65,9 @@ func (s *server) rightsFor(ctx context.Context, actor iam.Actor, f frame, role s
 		}
 	}
 	for _, g := range known {
-		x.Groups = append(x.Groups, tick{"group", g.ID, cmp.Or(g.Name, g.ID), slices.Contains(groups, g.ID)})
+		ticks = append(ticks, tick{"group", g.ID, cmp.Or(g.Name, g.ID), slices.Contains(groups, g.ID)})
 	}
-	return x, nil
+	return ticks, nil
 }
 
 // roleAbout is what a role is for, without its name.
@@ -89,14 +95,7 @@ func given(r *http.Request) (role string, limited bool, groups []string) {
 	return role, r.PostFormValue("limited") != "" && r.PostFormValue("all") == "", nil
 }
 
-// unlimitedTeams returns those of the named teams whose role covers all devices.
-func (s *server) unlimitedTeams(ctx context.Context, actor iam.Actor, org auth.OrgID, names []string) ([]records.Team, error) {
-	if len(names) == 0 {
-		return nil, nil
-	}
-	teams, err := s.registry.Members.Teams(ctx, actor, org)
-	if err != nil {
-		return nil, err
-	}
-	return slices.DeleteFunc(teams, func(t records.Team) bool { return t.Limited || !slices.Contains(names, t.ID) }), nil
+// allowingBeyond returns a request whose changes may take people beyond their groups, if the box of part "beyond" is ticked.
+func allowingBeyond(r *http.Request) *http.Request {
+	return r.WithContext(access.AllowBeyondGroups(r.Context(), r.PostFormValue("beyond_groups") != ""))
 }

@@ -129,13 +129,19 @@ func TestTeamDoesNotUndoALimitUnnoticed(t *testing.T) {
 
 	const invitation = "role=member&days=7&email=ann@example.com&group=hall"
 	refused := f.submit(t, "/members/invite", invitation+"&team=everyone").is(t, http.StatusUnprocessableEntity)
-	refused.says(t, "team everyone gives access to all devices")
+	refused.says(t, "would give an invited person all devices").says(t, `name="beyond_groups"`)
 	f.submit(t, "/members/invite", invitation+"&team=crew").is(t, http.StatusOK)
 
 	person := f.joined(t, "Bob", "member")
 	f.submit(t, "/teams/named/everyone", "do=in&person="+person).is(t, http.StatusSeeOther)
-	saved := f.submit(t, "/members/"+person, "do=save&role=member&group=hall").is(t, http.StatusSeeOther)
-	f.do(t, "GET", saved.header.Get("Location")).says(t, "The team everyone still gives them the role Member with all devices")
+	const limit = "do=save&role=member&group=hall"
+	f.submit(t, "/members/"+person, limit).is(t, http.StatusUnprocessableEntity).says(t, `name="beyond_groups"`)
+	saved := f.submit(t, "/members/"+person, limit+"&beyond_groups=yes").is(t, http.StatusSeeOther)
+	f.do(t, "GET", saved.header.Get("Location")).says(t, "all devices through the team everyone")
+
+	f.submit(t, "/teams/named/everyone", "do=out&person="+person).is(t, http.StatusSeeOther)
+	f.submit(t, "/teams/named/everyone", "do=in&person="+person).is(t, http.StatusUnprocessableEntity).says(t, `name="beyond_groups"`)
+	f.submit(t, "/teams/named/everyone", "do=in&beyond_groups=yes&person="+person).is(t, http.StatusSeeOther)
 }
 
 func TestTypedNetworksAreNotIgnored(t *testing.T) {

@@ -212,7 +212,7 @@ func (s *server) postedRoute(r *http.Request, actor iam.Actor, page frame) (rout
 	}
 	return route.Spec{
 		From: from, To: posted(r, "to"), Where: where, Transform: posted(r, "transform"),
-		Password: secret.New(r.PostFormValue("password")), Key: secret.New(posted(r, "key")),
+		Password: secret.New(r.PostFormValue("password")), Key: secret.New(posted(r, "key")), Devices: postedDevices(r),
 		Options: destination.Options{
 			Username: posted(r, "username"), Table: posted(r, "table"), Layout: posted(r, "layout"),
 			SASL: posted(r, "sasl"), Region: posted(r, "region"), CA: posted(r, "ca"), Certificate: posted(r, "certificate"),
@@ -222,6 +222,15 @@ func (s *server) postedRoute(r *http.Request, actor iam.Actor, page frame) (rout
 	}, bad.Err()
 }
 
+// postedDevices returns nil if the form offers no choice of groups.
+func postedDevices(r *http.Request) *route.Devices {
+	if r.PostFormValue("limited") == "" {
+		return nil
+	}
+	_, limited, groups := given(r)
+	return route.NamedDevices(&limited, groups)
+}
+
 // changeTo replaces every setting, but the password and the key only if there is a new one.
 func changeTo(spec route.Spec) route.Change {
 	o := spec.Options
@@ -229,7 +238,7 @@ func changeTo(spec route.Spec) route.Change {
 		From: &spec.From, To: &spec.To, Where: &spec.Where, Transform: &spec.Transform,
 		Username: &o.Username, Table: &o.Table, Layout: &o.Layout, SASL: &o.SASL, Region: &o.Region, CA: &o.CA,
 		Certificate: &o.Certificate, TokenURL: &o.TokenURL, Scope: &o.Scope, Extensions: &o.Extensions,
-		Delivery: &o.Delivery, Fields: &o.Fields, BatchSize: &o.BatchSize,
+		Delivery: &o.Delivery, Fields: &o.Fields, BatchSize: &o.BatchSize, Devices: spec.Devices,
 	}
 	if key := spec.Key.Reveal(); key != "" {
 		c.Key = &key

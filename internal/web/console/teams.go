@@ -92,7 +92,7 @@ func (s *server) whoIsOf(ctx context.Context, actor iam.Actor, p *teamPage) (err
 
 // changeTeam makes a team, or one change to one.
 func (s *server) changeTeam(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
-	ctx := r.Context()
+	ctx := allowingBeyond(r).Context()
 	p := teamPage{New: r.PathValue("team") == ""}
 	t := records.Team{Org: org.ID, ID: r.PathValue("team"), Description: r.PostFormValue("description")}
 	if p.New {
