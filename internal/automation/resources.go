@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/schedule"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/containment"
@@ -30,6 +31,8 @@ var Resources = []resource.Resource{{
 		// One that was changed since counts as another, so it is paused too: it would send devices older settings.
 		{Table: "automation", Key: "id", Identity: "changed_at", Restrict: "paused",
 			Deleted: decision.Disable, Noun: "automation", Label: "name", Enabled: planAgain},
+		// The same goes for one whose trigger was changed since.
+		{Table: "alarm_rule", Key: "name", Identity: "definition", Deleted: decision.Leave, Before: pauseForOlderRule, Undone: describeOlderRule},
 	},
 	Tables: resource.Tables{
 		Org:    "automation automation_alarm automation_run",
@@ -206,4 +209,24 @@ func planAgain(ctx context.Context, tx *store.Tx, org string, row decision.Row) 
 	now := time.Now()
 	x.plan(now)
 	return x.writeState(ctx, tx, now)
+}
+
+// isOlderRule reports whether a restore has brought back an alarm rule that was deleted or changed since.
+func isOlderRule(c decision.Change) bool {
+	return c.Restored != nil && (c.Deleted || c.Later.Text("definition") != c.Restored.Text("definition"))
+}
+
+func describeOlderRule(c decision.Change) string {
+	if !isOlderRule(c) {
+		return ""
+	}
+	return "the alarm rule " + safetext.Quote(c.Restored.Text("name")) + " is back as it was; the automations that it starts are paused"
+}
+
+func pauseForOlderRule(ctx context.Context, tx *store.Tx, c *decision.Change) error {
+	if !isOlderRule(*c) {
+		return nil
+	}
+	const q = `UPDATE automation SET paused = TRUE, reason = $3 WHERE org = $1 AND alarm_rule = $2 AND NOT paused`
+	return store.Exec(ctx, tx, q, c.Org, c.Restored.Text("name"), "a restore has brought back an older form of its alarm rule")
 }

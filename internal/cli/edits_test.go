@@ -35,7 +35,7 @@ var notWalked = []string{
 
 // notChanged are the fields and flags that would shut the test out, or that choose or modify a request and are no setting.
 var notChanged = strings.Fields(`second_factor email partitions partition_by dry_run yes help replace if_version min_version
-	beyond_groups force secret password_stdin secret_stdin client_secret_stdin wait`)
+	beyond_groups discard_history force secret password_stdin secret_stdin client_secret_stdin wait`)
 
 // together has the fields that are one setting, by a part of the item's address. Naming one of them may change the others.
 var together = map[string][]string{

@@ -164,15 +164,19 @@ func limitSet(e *env) *cobra.Command {
 	c := newCommand("set NAME=VALUE…", "Set limits, effective at once", args(1, maxLimits))
 	c.Long = "Set limits of an organisation (as a server administrator) or of a device type. A type can\n" +
 		"only lower its organisation's limits.\n\n" +
-		"An organisation chooses client.queue_full and client.session_expiry itself. Both also reach\n" +
-		"offline sessions, so a shorter expiry ends those that have been offline for longer."
+		"An organisation chooses client.queue_full and client.session_expiry itself. A shorter expiry\n" +
+		"ends the sessions that have been offline for longer. A longer one begins with a client's next connection."
 	c.Example = "  keepmq limit set org.connections=5000 client.queue=1000\n  keepmq limit set --type sensor client.message_rate=10 client.queue_full=end_session\n" +
 		"  keepmq limit set --all applications client.message_rate=20\n" +
 		"  keepmq limit set --user archive client.queue_full=refuse\n  keepmq limit set client.session_expiry=7d"
 	of.flags(c)
 	of.own(c)
+	discard := c.Flags().Bool("discard-history", false, "allow an org.history_bytes below its usage, so that old readings give way")
 	return withRun(c, func(_ context.Context, a []string) error {
 		change := map[string]any{}
+		if *discard {
+			change["discard_history"] = true
+		}
 		for _, arg := range a {
 			name, value, ok := strings.Cut(arg, "=")
 			if !ok || name == "" || value == "" {

@@ -172,6 +172,9 @@ func (s *Set) buildDeviceRecords(p Process) {
 func (s *Set) buildOperations(p Process) {
 	r := s.Registry
 	s.Meter = meter{s}
+	s.Registry.Limits.HistoryBytes = func(ctx context.Context, org auth.OrgID) (int64, error) {
+		return s.Readings.Bytes(ctx, org)
+	}
 	s.UsageLog = usage.New(usage.Config{
 		DB: s.db, Devices: r.Devices, Log: s.log, All: s.allCounters, One: s.countersOf, Synced: s.Engine.Synced,
 	})

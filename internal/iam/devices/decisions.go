@@ -28,8 +28,11 @@ var decisions = []decision.Rule{
 		Deleted: decision.Forget, Before: noteErasureDue},
 }
 
-// tightenMapping keeps a type's restored topics, and takes only stricter settings for its devices from the later ones.
-func tightenMapping(_ context.Context, _ *store.Tx, c *decision.Change) error {
+// repeatForType keeps a type's restored topics, and takes from the later settings only stricter rules and higher limits.
+func repeatForType(_ context.Context, _ *store.Tx, c *decision.Change) error {
+	if err := records.KeepHigherLimits(c, "limits"); err != nil {
+		return err
+	}
 	restoredText, laterText := c.Restored.Text("mapping"), c.Later.Text("mapping")
 	delete(c.Later, "mapping")
 	if restoredText == "" || laterText == "" {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +18,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -142,7 +144,43 @@ func (r *Service) SetOrgLimits(ctx context.Context, a iam.Actor, org auth.OrgID,
 	if err != nil {
 		return Limits{}, err
 	}
+	agreed := change[DiscardHistory] == true || resource.IsApplying(ctx) || resource.IsImporting(ctx) // apply has shown the impact
+	change = maps.Clone(change)
+	delete(change, DiscardHistory)
+	if !agreed {
+		if err := r.refuseToDiscardHistory(ctx, org, change); err != nil {
+			return Limits{}, err
+		}
+	}
 	return r.setLimits(ctx, a, iam.LimitKey{Org: org}, change)
+}
+
+// DiscardHistory is the field of a change of limits that allows it to make recorded readings give way.
+const DiscardHistory = "discard_history"
+
+// refuseToDiscardHistory refuses a change that lowers the limit of the history below its size.
+func (r *Service) refuseToDiscardHistory(ctx context.Context, org auth.OrgID, change map[string]any) error {
+	if _, named := change[quota.OrgHistoryBytes.String()]; !named || r.HistoryBytes == nil {
+		return nil
+	}
+	set, err := quota.Limits{}.Change(change)
+	if err != nil {
+		return err
+	}
+	present, err := r.Effective(ctx, org)
+	if err != nil {
+		return err
+	}
+	wanted := set.Over(r.base).Get(quota.OrgHistoryBytes)
+	if wanted >= present.Get(quota.OrgHistoryBytes) {
+		return nil
+	}
+	used, err := r.HistoryBytes(ctx, org)
+	if err != nil || used <= wanted {
+		return err
+	}
+	return errs.E(errs.Conflict, "%s: the history has %d bytes, so with %d its oldest readings would give way for good; "+
+		"if that is meant, run keepmq limit set with --discard-history, or send %s", quota.OrgHistoryBytes, used, wanted, DiscardHistory)
 }
 
 // onlyChosen reports whether change names some limits, and only such that an organisation chooses itself.
@@ -232,6 +270,9 @@ func (r *Service) setLimits(ctx context.Context, a iam.Actor, k iam.LimitKey, ch
 			return e, err
 		}
 		e.Detail = map[string]any{"limits": after.Map(), "before": before.Map()}
+		if after.Over(r.base).SessionExpiry() > before.Over(r.base).SessionExpiry() {
+			iam.Warn(ctx, tx, "sessions that are offline now keep the expiry that their clients were given; the longer one begins with a client's next connection")
+		}
 		now, err = r.readBoth(ctx, tx, k)
 		return e, err
 	})

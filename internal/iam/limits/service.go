@@ -3,11 +3,13 @@
 package limits
 
 import (
+	"context"
 	"sync"
 
 	"github.com/keepmq/keepmq/internal/base/ratelimit"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
 
@@ -17,6 +19,9 @@ type Service struct {
 	access     *access.Guard
 	base       quota.Limits // the installation's limits
 	configured quota.Limits // those of base that were given
+
+	// HistoryBytes returns how much history an organisation has. Set it before the first request, unless there is no history.
+	HistoryBytes func(context.Context, auth.OrgID) (int64, error)
 
 	counts   sync.Map // auth.OrgID to its deviceCount
 	cached   limitCache

@@ -2,6 +2,7 @@ package orgs
 
 import (
 	"context"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/storage/decision"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -20,8 +21,8 @@ var Resources = []resource.Resource{{
 		org.partitions org.restart org.second_factor org.update`,
 	Opens: []resource.Opening{{Kind: "export", Actions: "org.export", Containment: resource.OwnSteps}},
 	Decisions: []decision.Rule{
-		{Table: "org", OfServer: true, Key: "id", Follow: "rules any_client home_anonymous network connection_policy second_factor",
-			Restrict: "disabled", Deleted: decision.Forget},
+		{Table: "org", OfServer: true, Key: "id", Follow: "rules any_client home_anonymous network connection_policy second_factor limits kind_limits",
+			Restrict: "disabled", Deleted: decision.Forget, Before: keepHigherLimits},
 		{Table: "history_setting", Key: "org", Restrict: "!enabled check_audit", Longest: retentionColumns, Deleted: decision.Forget,
 			Undone: describeShortened},
 		{Table: "retired_org", OfServer: true, Key: "id", Follow: "deleted_at", Add: true, Deleted: decision.Forget, Before: deleteAgain},
@@ -52,4 +53,11 @@ func deleteAgain(ctx context.Context, tx *store.Tx, c *decision.Change) error {
 		return decision.SkipRow
 	}
 	return err
+}
+
+func keepHigherLimits(_ context.Context, _ *store.Tx, c *decision.Change) error {
+	if err := records.KeepHigherLimits(c, "limits"); err != nil {
+		return err
+	}
+	return records.KeepHigherKindLimits(c, "kind_limits")
 }

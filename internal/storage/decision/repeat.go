@@ -156,6 +156,15 @@ func (all Rules) FollowCurrent(ctx context.Context, current, restored *store.Tx,
 		if err != nil || row == nil {
 			return err
 		}
+		c := &Change{Later: row}
+		if c.Restored, err = r.find(ctx, restored, "", key); err != nil {
+			return err
+		}
+		if r.Before != nil {
+			if err := r.Before(ctx, restored, c); err != nil {
+				return err
+			}
+		}
 		columns := strings.Fields(r.Follow)
 		return Unrecorded(ctx, restored, func() error { return r.set(ctx, restored, "", key, columns, row.values(columns)) })
 	}

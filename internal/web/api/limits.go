@@ -84,7 +84,7 @@ type LimitChange map[string]any
 
 func (s *server) updateLimits(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
-	Body LimitChange `doc:"Values by limit name; null unsets a limit."`
+	Body LimitChange `doc:"Values by limit name; null unsets a limit. discard_history: true allows an org.history_bytes below its usage."`
 }) (*body[list[Limit]], error) {
 	l, err := s.registry.Limits.SetOrgLimits(ctx, actor, in.org(), in.Body)
 	if err != nil {

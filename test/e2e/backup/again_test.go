@@ -207,3 +207,32 @@ func TestImportLeavesOutWhatWouldExpireAtOnce(t *testing.T) {
 	}
 	d.Typed("history import "+file+" --device logger --skip", "")
 }
+
+func TestRestoreKeepsRaisedLimitsAndPausesWhatAnOlderRuleStarts(t *testing.T) {
+	t.Parallel()
+	d, usb := newBackupFixture(t), t.TempDir()
+	d.Typed("limit set org.history_bytes=200000 client.session_expiry=1h", "200000")
+	for _, name := range []string{"same", "changed", "deleted"} {
+		d.Typed("alarm rule create "+name+" --channel n --below 0", "below 0")
+		d.Typed("automation create "+name+" --on-alarm "+name+" --command heat", name)
+	}
+	d.Keepmq("Last backup", "backup", "create", "--to", usb)
+	d.Typed("limit set org.history_bytes=900000 client.session_expiry=2h", "offline now keep the expiry")
+	d.Typed("alarm rule set changed --below -40", "below -40")
+	d.Typed("alarm rule delete deleted --yes", "deleted")
+	d.Server.Stop()
+	c := d.Restored(usb, nil)
+	d.Start()
+	d.Keepmq(`(?s)alarm rule "changed" is back.*alarm rule "deleted" is back`, "restore", "--from", usb, "--org", d.Org, "--yes")
+	for _, restored := range []*fixture.Installation{c, d} {
+		restored.Typed("limit list", `org.history_bytes.* 900000`)
+		restored.Typed("limit list", `client.session_expiry.* (7200|2h)`)
+		for name, want := range map[string]bool{"same": false, "changed": true, "deleted": true} {
+			var x struct{ Paused bool }
+			restored.API.Call(http.MethodGet, "/orgs/"+d.Org+"/automations/"+name, nil, &x)
+			if x.Paused != want {
+				t.Errorf("the automation of the %s rule: paused is %v", name, x.Paused)
+			}
+		}
+	}
+}

@@ -104,7 +104,7 @@ func TestImportReportsWhatTheStoreLeavesOut(t *testing.T) {
 	d.API.Call(http.MethodPost, path, old, nil) // repeating a request still succeeds
 	d.Await("the owner is told", func() bool { return strings.Contains(d.Alert(d.Org, "history.input"), "only aggregates are left") })
 
-	d.Keepmq("", "limit", "set", "org.history_bytes=1024")
+	d.Keepmq("", "limit", "set", "org.history_bytes=1024", "--discard-history")
 	full := []byte("time,device,full\n")
 	for i := range int64(30_000) {
 		full = fmt.Appendf(full, "%d,sensor-1,%d\n", time.Now().Unix()-i, i*i)

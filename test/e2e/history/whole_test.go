@@ -88,7 +88,8 @@ func TestNewReadingsPushOutTheOldest(t *testing.T) {
 		fmt.Fprintf(&file, "%d,%v\n", time.Now().Unix()-3600-i*60, random.Float64())
 	}
 	d.Keepmq("Imported 20000", "history", "import", d.File("old.csv", file.String()), "--device", "sensor-1")
-	d.Keepmq("", "limit", "set", "org.history_bytes=100000")
+	d.Keepmq("would give way for good", "limit", "set", "org.history_bytes=100000")
+	d.Keepmq("100000", "limit", "set", "org.history_bytes=100000", "--discard-history")
 	d.Send(`{"celsius":20}`, `{"celsius":21}`)
 	d.Await("the owner is told", func() bool { return strings.Contains(d.Alert(d.Org, "history.thinned"), "have become aggregates") })
 	d.Send(`{"celsius":22}`)
