@@ -103,7 +103,7 @@ func inGroups(rights rbac.Rights) string {
 	return ", in the groups [" + strings.Join(rights.Groups, " ") + "]"
 }
 
-// move hands over a belonging that has no rights of its own.
+// move hands over a belonging that is no key. It keeps its reach.
 func (x *removal) move(ctx context.Context, it *item) error {
 	if it.Handler.HandOver == nil {
 		return errs.E(errs.Invalid, "it can only stay with the API key that owns it")
@@ -111,51 +111,15 @@ func (x *removal) move(ctx context.Context, it *item) error {
 	if err := x.mayReceive(it.Handler.Write); err != nil {
 		return err
 	}
-	uses := rbac.Rights{Set: it.Uses}
-	had := it.before.Rights.Within(uses)
-	limits := records.Widest(had)
+	limits := records.Widest(it.before.Rights.Within(rbac.Rights{Set: it.Uses}))
 	if !limits.Set.Covers(it.Needs) || it.NeedsAll && limits.Limited {
 		return errs.E(errs.Conflict, "its owner has lost the rights for it, so a hand-over cannot keep its limits; end it, or save it yourself first")
 	}
 	if err := members.Within(x.holder, limits); err != nil {
 		return err
 	}
-	to := x.actor.Stored()
-	if !coversAll(had, x.holder.Rights.Within(uses)) {
-		key, err := x.newLimitKey(ctx, it, limits)
-		if err != nil {
-			return err
-		}
-		to = iam.StoredActor{Principal: key}
-		it.advise("it runs on your new API key " + key.ID + ", which has their limits" + inGroups(limits))
-	}
 	return x.do(ctx, it, func(ctx context.Context, tx *store.Tx, b access.Belonging, e *iam.Effect) error {
-		return it.Handler.HandOver(ctx, tx, b, to, e)
-	})
-}
-
-func coversAll(held, others rbac.Held) bool {
-	for _, part := range others {
-		if !held.Covers(part) {
-			return false
-		}
-	}
-	return true
-}
-
-// newLimitKey creates an API key of the caller that only serves to limit one belonging.
-func (x *removal) newLimitKey(ctx context.Context, it *item, limits rbac.Rights) (auth.Principal, error) {
-	key := records.Application{
-		Org: x.org, Key: applications.NewKey(x.org), Name: "limits of a leaver's " + it.Kind, Created: x.core.Now(), Maker: x.actor.Principal,
-		Role: rbac.Owner, Permissions: limits.Set.Names(), Limited: limits.Limited, Groups: limits.Groups,
-	}
-	fresh, err := x.tokens.NewFresh(key.Principal())
-	if err != nil {
-		return auth.Principal{}, err
-	}
-	return key.Principal(), x.do(ctx, it, func(ctx context.Context, tx *store.Tx, _ access.Belonging, e *iam.Effect) error {
-		e.Action, e.Target, e.Detail = "application.create", key.Key, key.Detail()
-		return applications.Insert(ctx, x.applications, tx, key, fresh)
+		return it.Handler.HandOver(ctx, tx, b, x.actor.Stored(), e)
 	})
 }
 

@@ -1,8 +1,7 @@
 // Package leavers removes a member in one step, in which each of their belongings is handed over or ended.
 //
 // A belonging that is handed over gains no rights, although its new owner may have more than the member had. An API key is
-// limited to the rights that it could use before. A link, a route or an automation has no rights of its own, so it is given
-// to a new API key that has the member's limits, and whose token is shown to nobody. That key belongs to whoever takes over.
+// limited to the rights that it could use before. A link, a route or an automation keeps its iam.Reach.
 //
 // No secret that the member knows goes on working unless the remover has chosen that. Without a choice, the removal is refused.
 package leavers
