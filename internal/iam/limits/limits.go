@@ -171,7 +171,8 @@ func (r *Service) refuseToDiscardHistory(ctx context.Context, org auth.OrgID, ch
 	if err != nil {
 		return err
 	}
-	wanted := set.Over(r.base).Get(quota.OrgHistoryBytes)
+	set = set.Over(r.base)
+	wanted := set.Get(quota.OrgHistoryBytes)
 	if wanted >= present.Get(quota.OrgHistoryBytes) {
 		return nil
 	}
@@ -270,7 +271,7 @@ func (r *Service) setLimits(ctx context.Context, a iam.Actor, k iam.LimitKey, ch
 			return e, err
 		}
 		e.Detail = map[string]any{"limits": after.Map(), "before": before.Map()}
-		if after.Over(r.base).SessionExpiry() > before.Over(r.base).SessionExpiry() {
+		if was, is := before.Over(r.base), after.Over(r.base); is.SessionExpiry() > was.SessionExpiry() {
 			iam.Warn(ctx, tx, "sessions that are offline now keep the expiry that their clients were given; the longer one begins with a client's next connection")
 		}
 		now, err = r.readBoth(ctx, tx, k)
