@@ -8,16 +8,16 @@ CREATE TRIGGER decision_org_insert AFTER INSERT ON org
     WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM server_decision WHERE owner = '' AND subject = 'org' AND name = NEW."id"))
 BEGIN
     INSERT INTO server_decision SELECT '', 'org', NEW."id",
-        json_object('id', NEW."id", 'rules', NEW."rules", 'any_client', CAST(NEW."any_client" AS TEXT), 'home_anonymous', CAST(NEW."home_anonymous" AS TEXT), 'network', NEW."network", 'connection_policy', NEW."connection_policy", 'second_factor', CAST(NEW."second_factor" AS TEXT), 'disabled', CAST(NEW."disabled" AS TEXT)), FALSE, 0, 0
+        json_object('id', NEW."id", 'rules', NEW."rules", 'any_client', CAST(NEW."any_client" AS TEXT), 'home_anonymous', CAST(NEW."home_anonymous" AS TEXT), 'network', NEW."network", 'connection_policy', NEW."connection_policy", 'second_factor', CAST(NEW."second_factor" AS TEXT), 'limits', NEW."limits", 'kind_limits', NEW."kind_limits", 'disabled', CAST(NEW."disabled" AS TEXT)), FALSE, 0, 0
         WHERE TRUE
         ON CONFLICT (owner, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
 END;
 DROP TRIGGER IF EXISTS decision_org_update;
-CREATE TRIGGER decision_org_update AFTER UPDATE OF "id", "rules", "any_client", "home_anonymous", "network", "connection_policy", "second_factor", "disabled" ON org
-    WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."id" IS DISTINCT FROM NEW."id" OR OLD."rules" IS DISTINCT FROM NEW."rules" OR OLD."any_client" IS DISTINCT FROM NEW."any_client" OR OLD."home_anonymous" IS DISTINCT FROM NEW."home_anonymous" OR OLD."network" IS DISTINCT FROM NEW."network" OR OLD."connection_policy" IS DISTINCT FROM NEW."connection_policy" OR OLD."second_factor" IS DISTINCT FROM NEW."second_factor" OR OLD."disabled" IS DISTINCT FROM NEW."disabled")
+CREATE TRIGGER decision_org_update AFTER UPDATE OF "id", "rules", "any_client", "home_anonymous", "network", "connection_policy", "second_factor", "limits", "kind_limits", "disabled" ON org
+    WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."id" IS DISTINCT FROM NEW."id" OR OLD."rules" IS DISTINCT FROM NEW."rules" OR OLD."any_client" IS DISTINCT FROM NEW."any_client" OR OLD."home_anonymous" IS DISTINCT FROM NEW."home_anonymous" OR OLD."network" IS DISTINCT FROM NEW."network" OR OLD."connection_policy" IS DISTINCT FROM NEW."connection_policy" OR OLD."second_factor" IS DISTINCT FROM NEW."second_factor" OR OLD."limits" IS DISTINCT FROM NEW."limits" OR OLD."kind_limits" IS DISTINCT FROM NEW."kind_limits" OR OLD."disabled" IS DISTINCT FROM NEW."disabled")
 BEGIN
     INSERT INTO server_decision SELECT '', 'org', NEW."id",
-        json_object('id', NEW."id", 'rules', NEW."rules", 'any_client', CAST(NEW."any_client" AS TEXT), 'home_anonymous', CAST(NEW."home_anonymous" AS TEXT), 'network', NEW."network", 'connection_policy', NEW."connection_policy", 'second_factor', CAST(NEW."second_factor" AS TEXT), 'disabled', CAST(NEW."disabled" AS TEXT)), FALSE, 0, 0
+        json_object('id', NEW."id", 'rules', NEW."rules", 'any_client', CAST(NEW."any_client" AS TEXT), 'home_anonymous', CAST(NEW."home_anonymous" AS TEXT), 'network', NEW."network", 'connection_policy', NEW."connection_policy", 'second_factor', CAST(NEW."second_factor" AS TEXT), 'limits', NEW."limits", 'kind_limits', NEW."kind_limits", 'disabled', CAST(NEW."disabled" AS TEXT)), FALSE, 0, 0
         WHERE TRUE
         ON CONFLICT (owner, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
 END;
@@ -89,16 +89,16 @@ CREATE TRIGGER decision_device_type_insert AFTER INSERT ON device_type
     WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM decision WHERE org = NEW.org AND subject = 'device_type' AND name = NEW."id"))
 BEGIN
     INSERT INTO decision SELECT NEW.org, 'device_type', NEW."id",
-        json_object('id', NEW."id", 'connection_policy', NEW."connection_policy", 'mapping', NEW."mapping"), FALSE, 0, 0
+        json_object('id', NEW."id", 'connection_policy', NEW."connection_policy", 'mapping', NEW."mapping", 'limits', NEW."limits"), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
 END;
 DROP TRIGGER IF EXISTS decision_device_type_update;
-CREATE TRIGGER decision_device_type_update AFTER UPDATE OF "id", "connection_policy", "mapping" ON device_type
-    WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."id" IS DISTINCT FROM NEW."id" OR OLD."connection_policy" IS DISTINCT FROM NEW."connection_policy" OR OLD."mapping" IS DISTINCT FROM NEW."mapping")
+CREATE TRIGGER decision_device_type_update AFTER UPDATE OF "id", "connection_policy", "mapping", "limits" ON device_type
+    WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."id" IS DISTINCT FROM NEW."id" OR OLD."connection_policy" IS DISTINCT FROM NEW."connection_policy" OR OLD."mapping" IS DISTINCT FROM NEW."mapping" OR OLD."limits" IS DISTINCT FROM NEW."limits")
 BEGIN
     INSERT INTO decision SELECT NEW.org, 'device_type', NEW."id",
-        json_object('id', NEW."id", 'connection_policy', NEW."connection_policy", 'mapping', NEW."mapping"), FALSE, 0, 0
+        json_object('id', NEW."id", 'connection_policy', NEW."connection_policy", 'mapping', NEW."mapping", 'limits', NEW."limits"), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
 END;
@@ -1809,6 +1809,36 @@ CREATE TRIGGER decision_automation_delete AFTER DELETE ON automation
 BEGIN
     INSERT INTO decision SELECT OLD.org, 'automation', OLD."id",
         json_object('id', OLD."id", 'changed_at', CAST(OLD."changed_at" AS TEXT), 'paused', CAST(OLD."paused" AS TEXT)), TRUE, 0, 0
+        WHERE EXISTS (SELECT 1 FROM org WHERE org.id = OLD.org AND NOT org.deleting)
+        ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
+END;
+-- +goose StatementEnd
+
+-- +goose StatementBegin
+DROP TRIGGER IF EXISTS decision_alarm_rule_insert;
+CREATE TRIGGER decision_alarm_rule_insert AFTER INSERT ON alarm_rule
+    WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM decision WHERE org = NEW.org AND subject = 'alarm_rule' AND name = NEW."name"))
+BEGIN
+    INSERT INTO decision SELECT NEW.org, 'alarm_rule', NEW."name",
+        json_object('name', NEW."name", 'definition', NEW."definition"), FALSE, 0, 0
+        WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
+        ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
+END;
+DROP TRIGGER IF EXISTS decision_alarm_rule_update;
+CREATE TRIGGER decision_alarm_rule_update AFTER UPDATE OF "name", "definition" ON alarm_rule
+    WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."name" IS DISTINCT FROM NEW."name" OR OLD."definition" IS DISTINCT FROM NEW."definition")
+BEGIN
+    INSERT INTO decision SELECT NEW.org, 'alarm_rule', NEW."name",
+        json_object('name', NEW."name", 'definition', NEW."definition"), FALSE, 0, 0
+        WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
+        ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
+END;
+DROP TRIGGER IF EXISTS decision_alarm_rule_delete;
+CREATE TRIGGER decision_alarm_rule_delete AFTER DELETE ON alarm_rule
+    WHEN NOT EXISTS (SELECT 1 FROM decision_pause)
+BEGIN
+    INSERT INTO decision SELECT OLD.org, 'alarm_rule', OLD."name",
+        json_object('name', OLD."name"), TRUE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = OLD.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
 END;

@@ -6,7 +6,7 @@
 CREATE OR REPLACE FUNCTION decision_org_insert() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM server_decision WHERE owner = '' AND subject = 'org' AND name = NEW."id")) THEN
     INSERT INTO server_decision SELECT '', 'org', NEW."id",
-        CAST(json_build_object('id', NEW."id", 'rules', NEW."rules", 'any_client', CAST(CAST(NEW."any_client" AS INTEGER) AS TEXT), 'home_anonymous', CAST(CAST(NEW."home_anonymous" AS INTEGER) AS TEXT), 'network', NEW."network", 'connection_policy', NEW."connection_policy", 'second_factor', CAST(CAST(NEW."second_factor" AS INTEGER) AS TEXT), 'disabled', CAST(CAST(NEW."disabled" AS INTEGER) AS TEXT)) AS TEXT), FALSE, 0, 0
+        CAST(json_build_object('id', NEW."id", 'rules', NEW."rules", 'any_client', CAST(CAST(NEW."any_client" AS INTEGER) AS TEXT), 'home_anonymous', CAST(CAST(NEW."home_anonymous" AS INTEGER) AS TEXT), 'network', NEW."network", 'connection_policy', NEW."connection_policy", 'second_factor', CAST(CAST(NEW."second_factor" AS INTEGER) AS TEXT), 'limits', NEW."limits", 'kind_limits', NEW."kind_limits", 'disabled', CAST(CAST(NEW."disabled" AS INTEGER) AS TEXT)) AS TEXT), FALSE, 0, 0
         WHERE TRUE
         ON CONFLICT (owner, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
     END IF;
@@ -14,15 +14,15 @@ CREATE OR REPLACE FUNCTION decision_org_insert() RETURNS trigger LANGUAGE plpgsq
 END $$;
 CREATE OR REPLACE TRIGGER decision_org_insert AFTER INSERT ON org FOR EACH ROW EXECUTE FUNCTION decision_org_insert();
 CREATE OR REPLACE FUNCTION decision_org_update() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
-    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."id" IS DISTINCT FROM NEW."id" OR OLD."rules" IS DISTINCT FROM NEW."rules" OR OLD."any_client" IS DISTINCT FROM NEW."any_client" OR OLD."home_anonymous" IS DISTINCT FROM NEW."home_anonymous" OR OLD."network" IS DISTINCT FROM NEW."network" OR OLD."connection_policy" IS DISTINCT FROM NEW."connection_policy" OR OLD."second_factor" IS DISTINCT FROM NEW."second_factor" OR OLD."disabled" IS DISTINCT FROM NEW."disabled") THEN
+    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."id" IS DISTINCT FROM NEW."id" OR OLD."rules" IS DISTINCT FROM NEW."rules" OR OLD."any_client" IS DISTINCT FROM NEW."any_client" OR OLD."home_anonymous" IS DISTINCT FROM NEW."home_anonymous" OR OLD."network" IS DISTINCT FROM NEW."network" OR OLD."connection_policy" IS DISTINCT FROM NEW."connection_policy" OR OLD."second_factor" IS DISTINCT FROM NEW."second_factor" OR OLD."limits" IS DISTINCT FROM NEW."limits" OR OLD."kind_limits" IS DISTINCT FROM NEW."kind_limits" OR OLD."disabled" IS DISTINCT FROM NEW."disabled") THEN
     INSERT INTO server_decision SELECT '', 'org', NEW."id",
-        CAST(json_build_object('id', NEW."id", 'rules', NEW."rules", 'any_client', CAST(CAST(NEW."any_client" AS INTEGER) AS TEXT), 'home_anonymous', CAST(CAST(NEW."home_anonymous" AS INTEGER) AS TEXT), 'network', NEW."network", 'connection_policy', NEW."connection_policy", 'second_factor', CAST(CAST(NEW."second_factor" AS INTEGER) AS TEXT), 'disabled', CAST(CAST(NEW."disabled" AS INTEGER) AS TEXT)) AS TEXT), FALSE, 0, 0
+        CAST(json_build_object('id', NEW."id", 'rules', NEW."rules", 'any_client', CAST(CAST(NEW."any_client" AS INTEGER) AS TEXT), 'home_anonymous', CAST(CAST(NEW."home_anonymous" AS INTEGER) AS TEXT), 'network', NEW."network", 'connection_policy', NEW."connection_policy", 'second_factor', CAST(CAST(NEW."second_factor" AS INTEGER) AS TEXT), 'limits', NEW."limits", 'kind_limits', NEW."kind_limits", 'disabled', CAST(CAST(NEW."disabled" AS INTEGER) AS TEXT)) AS TEXT), FALSE, 0, 0
         WHERE TRUE
         ON CONFLICT (owner, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
     END IF;
     RETURN NULL;
 END $$;
-CREATE OR REPLACE TRIGGER decision_org_update AFTER UPDATE OF "id", "rules", "any_client", "home_anonymous", "network", "connection_policy", "second_factor", "disabled" ON org FOR EACH ROW EXECUTE FUNCTION decision_org_update();
+CREATE OR REPLACE TRIGGER decision_org_update AFTER UPDATE OF "id", "rules", "any_client", "home_anonymous", "network", "connection_policy", "second_factor", "limits", "kind_limits", "disabled" ON org FOR EACH ROW EXECUTE FUNCTION decision_org_update();
 CREATE OR REPLACE FUNCTION decision_org_delete() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF NOT EXISTS (SELECT 1 FROM decision_pause) THEN
     DELETE FROM server_decision WHERE owner = '' AND subject = 'org' AND name = OLD."id";
@@ -96,7 +96,7 @@ CREATE OR REPLACE TRIGGER decision_retired_org_delete AFTER DELETE ON retired_or
 CREATE OR REPLACE FUNCTION decision_device_type_insert() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM decision WHERE org = NEW.org AND subject = 'device_type' AND name = NEW."id")) THEN
     INSERT INTO decision SELECT NEW.org, 'device_type', NEW."id",
-        CAST(json_build_object('id', NEW."id", 'connection_policy', NEW."connection_policy", 'mapping', NEW."mapping") AS TEXT), FALSE, 0, 0
+        CAST(json_build_object('id', NEW."id", 'connection_policy', NEW."connection_policy", 'mapping', NEW."mapping", 'limits', NEW."limits") AS TEXT), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
     END IF;
@@ -104,15 +104,15 @@ CREATE OR REPLACE FUNCTION decision_device_type_insert() RETURNS trigger LANGUAG
 END $$;
 CREATE OR REPLACE TRIGGER decision_device_type_insert AFTER INSERT ON device_type FOR EACH ROW EXECUTE FUNCTION decision_device_type_insert();
 CREATE OR REPLACE FUNCTION decision_device_type_update() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
-    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."id" IS DISTINCT FROM NEW."id" OR OLD."connection_policy" IS DISTINCT FROM NEW."connection_policy" OR OLD."mapping" IS DISTINCT FROM NEW."mapping") THEN
+    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."id" IS DISTINCT FROM NEW."id" OR OLD."connection_policy" IS DISTINCT FROM NEW."connection_policy" OR OLD."mapping" IS DISTINCT FROM NEW."mapping" OR OLD."limits" IS DISTINCT FROM NEW."limits") THEN
     INSERT INTO decision SELECT NEW.org, 'device_type', NEW."id",
-        CAST(json_build_object('id', NEW."id", 'connection_policy', NEW."connection_policy", 'mapping', NEW."mapping") AS TEXT), FALSE, 0, 0
+        CAST(json_build_object('id', NEW."id", 'connection_policy', NEW."connection_policy", 'mapping', NEW."mapping", 'limits', NEW."limits") AS TEXT), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
     END IF;
     RETURN NULL;
 END $$;
-CREATE OR REPLACE TRIGGER decision_device_type_update AFTER UPDATE OF "id", "connection_policy", "mapping" ON device_type FOR EACH ROW EXECUTE FUNCTION decision_device_type_update();
+CREATE OR REPLACE TRIGGER decision_device_type_update AFTER UPDATE OF "id", "connection_policy", "mapping", "limits" ON device_type FOR EACH ROW EXECUTE FUNCTION decision_device_type_update();
 CREATE OR REPLACE FUNCTION decision_device_type_delete() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF NOT EXISTS (SELECT 1 FROM decision_pause) THEN
     DELETE FROM decision WHERE org = OLD.org AND subject = 'device_type' AND name = OLD."id";
@@ -1998,6 +1998,39 @@ CREATE OR REPLACE FUNCTION decision_automation_delete() RETURNS trigger LANGUAGE
     RETURN NULL;
 END $$;
 CREATE OR REPLACE TRIGGER decision_automation_delete AFTER DELETE ON automation FOR EACH ROW EXECUTE FUNCTION decision_automation_delete();
+-- +goose StatementEnd
+
+-- +goose StatementBegin
+CREATE OR REPLACE FUNCTION decision_alarm_rule_insert() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM decision WHERE org = NEW.org AND subject = 'alarm_rule' AND name = NEW."name")) THEN
+    INSERT INTO decision SELECT NEW.org, 'alarm_rule', NEW."name",
+        CAST(json_build_object('name', NEW."name", 'definition', NEW."definition") AS TEXT), FALSE, 0, 0
+        WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
+        ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
+    END IF;
+    RETURN NULL;
+END $$;
+CREATE OR REPLACE TRIGGER decision_alarm_rule_insert AFTER INSERT ON alarm_rule FOR EACH ROW EXECUTE FUNCTION decision_alarm_rule_insert();
+CREATE OR REPLACE FUNCTION decision_alarm_rule_update() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."name" IS DISTINCT FROM NEW."name" OR OLD."definition" IS DISTINCT FROM NEW."definition") THEN
+    INSERT INTO decision SELECT NEW.org, 'alarm_rule', NEW."name",
+        CAST(json_build_object('name', NEW."name", 'definition', NEW."definition") AS TEXT), FALSE, 0, 0
+        WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
+        ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
+    END IF;
+    RETURN NULL;
+END $$;
+CREATE OR REPLACE TRIGGER decision_alarm_rule_update AFTER UPDATE OF "name", "definition" ON alarm_rule FOR EACH ROW EXECUTE FUNCTION decision_alarm_rule_update();
+CREATE OR REPLACE FUNCTION decision_alarm_rule_delete() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+    IF NOT EXISTS (SELECT 1 FROM decision_pause) THEN
+    INSERT INTO decision SELECT OLD.org, 'alarm_rule', OLD."name",
+        CAST(json_build_object('name', OLD."name") AS TEXT), TRUE, 0, 0
+        WHERE EXISTS (SELECT 1 FROM org WHERE org.id = OLD.org AND NOT org.deleting)
+        ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
+    END IF;
+    RETURN NULL;
+END $$;
+CREATE OR REPLACE TRIGGER decision_alarm_rule_delete AFTER DELETE ON alarm_rule FOR EACH ROW EXECUTE FUNCTION decision_alarm_rule_delete();
 -- +goose StatementEnd
 
 -- +goose StatementBegin
