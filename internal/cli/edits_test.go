@@ -33,9 +33,13 @@ var notWalked = []string{
 	"cluster set",                   // it edits the folder of a stopped node
 }
 
-// notChanged are the fields and flags that would shut the test out, or that choose or modify a request and are no setting.
+// notChanged are the fields and flags that would shut the test out, that modify a request and are no setting,
+// or that make an item one of another kind.
 var notChanged = strings.Fields(`second_factor email partitions partition_by dry_run yes help replace if_version min_version
-	beyond_groups discard_history force secret password_stdin secret_stdin client_secret_stdin wait`)
+	beyond_groups discard_history force secret password_stdin secret_stdin client_secret_stdin wait report`)
+
+// derived are the fields that follow from others, although they are in the schema of a request.
+var derived = strings.Fields(`condition names notify_warning state status told version warning warnings`)
 
 // together has the fields that are one setting, by a part of the item's address. Naming one of them may change the others.
 var together = map[string][]string{
@@ -43,6 +47,7 @@ var together = map[string][]string{
 	"/alarm-rules": {"above below equals rate silent_seconds for_seconds", "device type group"},
 	"/automations": {"at days monthly once cron zone on_alarm on_clear", "devices type group where"},
 	"/edge-fleets": {"type group"},
+	"/mapping":     {"known_only register"},
 	"/recording":   {"raw_days minute_days hour_days day_days"}, // finer data never outlasts coarser
 	"/server/mail": {"server tls"},
 }
@@ -173,7 +178,7 @@ func (w *editWalk) read(address string) object {
 // flatten adds the settings in a value by their paths. The items of a list that have names are told apart by those.
 func (w *editWalk) flatten(into map[string]string, at string, value any) {
 	address, _, _ := strings.Cut(at, " ")
-	if path.Base(at) == "version" || path.Base(at) == "status" || path.Base(at) == "warnings" {
+	if slices.Contains(derived, path.Base(at)) {
 		return
 	}
 	if items := itemsOf(value); path.Base(at) == "items" {
@@ -349,7 +354,7 @@ func (w *editWalk) reopen(method, address, item string, schema object) {
 func (w *editWalk) checkNamed(route string, fields []string, changed map[string]string) bool {
 	field := fields[len(fields)-1]
 	for at, how := range changed {
-		isList := field == "add" || field == "remove"
+		isList := field == "add" || field == "remove" || field == "channels"
 		if !isAbout(at, field) && !isList {
 			w.t.Errorf("%s with only %s changes %s from %s", route, strings.Join(fields, "."), at, how)
 		}
