@@ -99,7 +99,7 @@ win. The keys, with their defaults:
 			return mistakes(err)
 		}
 		if check {
-			return checkConfig(cmd.Context(), e, loaded)
+			return checkConfig(cmd.Context(), e, loaded, service)
 		}
 		if err := joinCluster(cmd.Context(), loaded, join, code); err != nil {
 			return err
@@ -123,8 +123,11 @@ win. The keys, with their defaults:
 
 // checkConfig says that a configuration without mistakes is good, once the
 // files, the database and the token that it names were tried.
-func checkConfig(ctx context.Context, e *env, c config.Config) error {
+func checkConfig(ctx context.Context, e *env, c config.Config, service bool) error {
 	if !c.Storeless() {
+		if err := node.CheckVanishedFolder(c, service, e.logger(c.Log)); err != nil {
+			return err
+		}
 		for _, w := range append(node.StoreWarnings(c), node.VanishedStores(c)...) { // first, because they may explain a failure
 			fmt.Fprintf(e.out, "Warning: %s\n", w)
 		}
@@ -157,9 +160,6 @@ func checkConfig(ctx context.Context, e *env, c config.Config) error {
 	warnings, _ := node.CheckCertificate(c) // CheckStart has reported an error
 	for _, w := range warnings {
 		fmt.Fprintf(e.out, "Warning: tls.certificate %s: %s\n", c.TLS.Certificate, w)
-	}
-	if err := node.CheckVanishedFolder(c, true, nil); err != nil {
-		fmt.Fprintf(e.out, "Warning: %v\n", err)
 	}
 	if err := node.CheckKeyService(ctx, c); err != nil { // only the server may have the credentials
 		fmt.Fprintf(e.out, "Warning: %v\n", err)

@@ -12,6 +12,9 @@ import (
 // States is a query for the routes of the organisation $1, with the columns paused_by_restore and runs.
 const States = `SELECT paused_by_restore, NOT paused AS runs FROM route WHERE org = $1`
 
+// Unpause is a statement that undoes PauseRestored for the organisation $1 in the data of a backup.
+const Unpause = `UPDATE route SET paused = FALSE, paused_by_restore = FALSE WHERE org = $1 AND paused_by_restore`
+
 // PauseRestored pauses the running routes that read from another system or write to one, and returns their number. It is for
 // a restored copy of a server, whose routes would take the place of the original's there.
 func PauseRestored(ctx context.Context, tx *store.Tx, a iam.Actor, org auth.OrgID) (int, error) {

@@ -47,6 +47,9 @@ func (g Gap) record(ctx context.Context, tx *store.Tx, a iam.Actor, org auth.Org
 			detail["paused"] = paused
 		}
 	}
+	if err := noteHeld(ctx, tx, org); err != nil {
+		return err
+	}
 	if err := src.noteOwnerless(ctx, tx, org); err != nil {
 		return err
 	}

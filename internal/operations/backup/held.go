@@ -18,6 +18,7 @@ import (
 	"github.com/keepmq/keepmq/internal/integration/route"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/storage/decision"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -62,10 +63,39 @@ func pauseOutbound(ctx context.Context, tx *store.Tx, a iam.Actor, org auth.OrgI
 		return 0, err
 	}
 	bridges, err := applications.PauseRestoredBridges(ctx, tx, a, org)
-	if err != nil || routes+connectors+bridges == 0 {
-		return 0, err
+	return routes + connectors + bridges, err
+}
+
+// anyOutbound reports whether a condition on paused_by_restore and runs holds for a route, a connector or a bridge of org.
+func anyOutbound(ctx context.Context, in store.Viewer, org auth.OrgID, condition string) (bool, error) {
+	const outbound = route.States + ` UNION ALL ` + forwarding.States + ` UNION ALL ` + applications.BridgeStates
+	return store.Value[bool](ctx, in, `SELECT EXISTS (SELECT 1 FROM (`+outbound+`) AS o WHERE `+condition+`)`, org)
+}
+
+// noteHeld tells the owners if anything is paused by this restore, or by one before the backup.
+func noteHeld(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
+	if held, err := anyOutbound(ctx, tx, org, "paused_by_restore"); err != nil || !held {
+		return err
 	}
-	return routes + connectors + bridges, addNotice(ctx, tx, org, "Routes and bridges are paused until they are enabled.")
+	return addNotice(ctx, tx, org, "Routes and bridges are paused until they are enabled.")
+}
+
+// endFormerHolds resumes, in the backup's data, what an earlier restore had paused and the running server has resumed since.
+// If something is paused on the running server, that may be somebody's choice, and so the holds stay.
+func (r *replacement) endFormerHolds(ctx context.Context) error {
+	if paused, err := anyOutbound(ctx, r.DB, r.org, "NOT runs"); err != nil || paused || r.src.onCopy {
+		return err
+	}
+	return r.state.Update(ctx, func(tx *store.Tx) error {
+		return decision.Unrecorded(ctx, tx, func() error {
+			for _, q := range []string{route.Unpause, forwarding.Unpause, applications.UnpauseBridges} {
+				if err := store.Exec(ctx, tx, q, r.org); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	})
 }
 
 // addNotice adds a sentence to the alert that the owners get about a restore.
@@ -76,18 +106,14 @@ func addNotice(ctx context.Context, tx *store.Tx, org auth.OrgID, sentence strin
 // IsCopy reports whether this is a restored server whose original may still serve org: something that its restore has paused
 // is still so, or it has neither taken over the backups nor runs anything for org.
 func (s *Service) IsCopy(ctx context.Context, org auth.OrgID) (bool, error) {
-	const outbound = route.States + ` UNION ALL ` + forwarding.States + ` UNION ALL ` + applications.BridgeStates
-	anyWith := func(column string) (bool, error) {
-		return store.Value[bool](ctx, s.DB, `SELECT EXISTS (SELECT 1 FROM (`+outbound+`) AS o WHERE o.`+column+`)`, org)
-	}
-	if paused, err := anyWith("paused_by_restore"); err != nil || paused {
+	if paused, err := anyOutbound(ctx, s.DB, org, "paused_by_restore"); err != nil || paused {
 		return paused, err
 	}
 	set, err := s.settings(ctx)
 	if err != nil || !slices.ContainsFunc(set.Targets, (*target).awaitsTakeOver) {
 		return false, err
 	}
-	runs, err := anyWith("runs")
+	runs, err := anyOutbound(ctx, s.DB, org, "runs")
 	return !runs, err
 }
 

@@ -51,11 +51,14 @@ func (r *replacement) run(ctx context.Context) error {
 	if err := r.plan(ctx); err != nil {
 		return err
 	}
-	if err := r.repeatKnown(ctx); err != nil {
-		return err
-	}
 	var err error
 	if r.src.onCopy, err = r.IsCopy(ctx, r.org); err != nil {
+		return err
+	}
+	if err := r.endFormerHolds(ctx); err != nil { // first, so that a later deletion disables them again
+		return err
+	}
+	if err := r.repeatKnown(ctx); err != nil {
 		return err
 	}
 	replace := r.atOnce

@@ -88,10 +88,7 @@ func (s *Service) restoreOrg(ctx context.Context, a iam.Actor, src *Source, file
 		return err
 	}
 	defer state.Close()
-	spool, err := archive.NewSpool(s.Dir)
-	if err != nil {
-		return err
-	}
+	spool := archive.NewSpool(s.Dir)
 	defer spool.Close()
 	ring, err := s.openRing(ctx, src, state) // the server lacks the key if it lacks the organisation
 	if err != nil {

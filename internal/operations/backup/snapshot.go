@@ -44,10 +44,7 @@ type spooledRows struct {
 
 // takeSnapshot returns as soon as the moment is fixed. The caller closes the snapshot.
 func (s *Service) takeSnapshot(ctx context.Context) (*snapshot, error) {
-	spool, err := archive.NewSpool(s.Dir)
-	if err != nil {
-		return nil, err
-	}
+	spool := archive.NewSpool(s.Dir)
 	ctx, stop := context.WithCancel(store.ForAll(ctx))
 	n := &snapshot{spool: spool, state: map[string]*spooledRows{}, about: map[string]about{}, stop: stop, ended: make(chan struct{})}
 	fixed := make(chan bool, 1)

@@ -72,7 +72,7 @@ func TestAddedRowsAreComplete(t *testing.T) {
 	t.Parallel()
 	db, columns := dbtest.OpenSQLite(t, t.TempDir()), readColumns(t)
 	for i, r := range catalog.Decisions {
-		if !r.Add || r.Table == "device_tombstone" { // which is only read
+		if !r.Add || r.Table == "device_tombstone" || r.Table == "artifact" { // the first is only read, the second inserts by itself
 			continue
 		}
 		for _, c := range columns {

@@ -195,7 +195,8 @@ func (s *Service) insert(ctx context.Context, tx *store.Tx, a iam.Actor, x Artif
 	state, reason := before.revived()
 	const q = `INSERT INTO artifact (org, name, version, size, sha256, sha1, md5, state, maker, created_at)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, 'available', $8, $9)
-		ON CONFLICT (org, name, version) DO UPDATE SET state = $10, reason = $11 WHERE artifact.state = 'deleted' RETURNING name`
+		ON CONFLICT (org, name, version) DO UPDATE SET state = $10, reason = $11, maker = COALESCE(NULLIF(artifact.maker, ''), $8)
+		WHERE artifact.state = 'deleted' RETURNING name`
 	changed, err := store.Column[string](ctx, tx, q, x.Org, x.Name, x.Version, x.Size, x.SHA256, x.SHA1, x.MD5,
 		a.Principal.String(), s.Now().UnixMicro(), state, reason)
 	if err != nil {

@@ -24,7 +24,8 @@ var Resources = []resource.Resource{{
 		artifact_upload.delete`,
 	Opens: []resource.Opening{{Kind: "artifact", Actions: "artifact.push", Containment: resource.Stop}},
 	Decisions: []decision.Rule{
-		{Table: "artifact", Key: "name version", Follow: "state reason", Deleted: decision.Forget, Before: quarantineAgain, Undone: describeUndeleted},
+		{Table: "artifact", Key: "name version", Follow: "state reason size sha256 sha1 md5 created_at", Add: true,
+			Deleted: decision.Forget, Before: repeatVersion, Undone: describeUndeleted},
 		{Table: "artifact_retention", Key: "name", Follow: "versions days", Before: keepMostVersions, Undone: describeShortened},
 	},
 	Tables:     resource.Tables{Org: "artifact artifact_download artifact_retention artifact_unused artifact_upload"},

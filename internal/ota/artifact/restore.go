@@ -1,6 +1,7 @@
 package artifact
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"time"
@@ -51,6 +52,28 @@ func describeUndeleted(c decision.Change) string {
 		return ""
 	}
 	return "the artifact " + c.Later.Text("name") + "@" + c.Later.Text("version") + " is back, in quarantine; keepmq artifact release ends that"
+}
+
+// repeatVersion keeps a version that was pushed after the backup as a deleted one, so that only the same file can have its number.
+func repeatVersion(ctx context.Context, tx *store.Tx, c *decision.Change) error {
+	if c.Restored != nil {
+		return quarantineAgain(ctx, tx, c)
+	}
+	later := c.Later
+	reason := later.Text("reason")
+	switch {
+	case later.Text("sha256") == "": // the entry has no more than the state
+		return decision.SkipRow
+	case reason == damaged:
+		reason = ""
+	case later.Text("state") == Quarantined:
+		reason = wasQuarantined + reason
+	}
+	const q = `INSERT INTO artifact (org, name, version, size, sha256, sha1, md5, state, reason, maker, created_at)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, 'deleted', $8, '', $9)`
+	err := store.Exec(ctx, tx, q, c.Org, later.Text("name"), later.Text("version"), later.Number("size"),
+		later.Text("sha256"), later.Text("sha1"), later.Text("md5"), reason, later.Number("created_at"))
+	return cmp.Or(err, decision.SkipRow)
 }
 
 // quarantineAgain withdraws a restored version that somebody has quarantined or deleted since. A file's damage is not restored.

@@ -125,7 +125,7 @@ func (x *installationCheck) tryKeyAndPlaces(ctx context.Context, tx *store.Tx, s
 	if found == nil || x.folder.inUse() { // a running server may have claimed the place since tx began
 		return err
 	}
-	return refuseRollback(x.accept, found.Complete, evidenceOf(found))
+	return refuseFound(x.accept, found)
 }
 
 // compare returns the reason why the database of tx must not be used with the folder, or nil. schema is 0 if the database has no tables.

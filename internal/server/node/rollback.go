@@ -33,16 +33,25 @@ func (n *Node) checkRollback(ctx context.Context) error {
 	if err != nil || found == nil {
 		return err
 	}
-	if err := refuseRollback(n.config.AcceptRollback, found.Complete, evidenceOf(found)); err != nil {
+	if err := refuseFound(n.config.AcceptRollback, found); err != nil {
 		return err
 	}
 	return n.recordRollback(ctx, found.Complete)
 }
 
-func evidenceOf(found *backup.Rollback) string {
-	return fmt.Sprintf("it has used %s later than it remembers, so what was revoked since would be back. "+
+// refuseFound is refuseRollback for the evidence of a place of backups.
+func refuseFound(accept string, found *backup.Rollback) error {
+	if name := rollbackName(found.Complete); found.Replaced && accept != name {
+		return errs.E(errs.Conflict, "a restored copy of this server has taken over the backups in %s, so what was revoked there would be back here, "+
+			"and routes would run twice. Use that copy, or restore its newest backup with keepmq restore. If it was only a test, stop it, "+
+			"and start this server with --accept-rollback %s; see: keepmq manual guides/snapshots", found.Place, name)
+	}
+	evidence := fmt.Sprintf("it has used %s later than it remembers, so what was revoked since would be back. "+
 		"Put the newest data folder back, or restore the newest backup with keepmq restore", found.Place)
+	return refuseRollback(accept, found.Complete, evidence)
 }
+
+func rollbackName(complete time.Time) string { return complete.UTC().Format("20060102T150405Z") }
 
 // recordAcceptedRollback records the rollback that installationCheck has let pass, if there is one.
 func (n *Node) recordAcceptedRollback(ctx context.Context) error {
@@ -61,7 +70,7 @@ func (n *Node) recordAcceptedRollback(ctx context.Context) error {
 
 // refuseRollback returns nil if accept is the name of the rollback to the time complete.
 func refuseRollback(accept string, complete time.Time, evidence string) error {
-	name := complete.UTC().Format("20060102T150405Z")
+	name := rollbackName(complete)
 	if accept == name {
 		return nil
 	}

@@ -236,3 +236,26 @@ func TestRestoreKeepsRaisedLimitsAndPausesWhatAnOlderRuleStarts(t *testing.T) {
 		}
 	}
 }
+
+func TestVersionKeepsItsFileAfterARestore(t *testing.T) {
+	t.Parallel()
+	d, usb := newBackupFixture(t), t.TempDir()
+	first, other := d.File("first.bin", "first"), d.File("other.bin", "other")
+	d.Typed("backup create --to "+usb, "Last backup")
+	d.Typed("artifact push fw 1 "+first, "available")
+	d.Typed("artifact push fw 2 "+first, "available")
+	d.Typed("artifact quarantine fw 2 --reason bricks", "quarantined")
+	d.Server.Stop()
+	check := func(restored *fixture.Installation) {
+		t.Helper()
+		if out, err := restored.Command("artifact", "push", "fw", "1", other).CombinedOutput(); err == nil {
+			t.Errorf("the version has got another file: %s", out)
+		}
+		restored.Typed("artifact push fw 1 "+first, "available")
+		restored.Typed("artifact push fw 2 "+first, "quarantined")
+	}
+	check(d.Restored(usb, nil))
+	d.Start()
+	d.Typed("restore --yes --from "+usb+" --org "+d.Org, "Restored")
+	check(d)
+}

@@ -55,10 +55,21 @@ func TestBackupsNoticeASnapshot(t *testing.T) {
 	})
 	backUp()
 
-	// A copy that takes the place over does not keep the original from starting.
-	d.Restored(usb, nil).Keepmq("Last backup", "backup", "create", "--take-over")
+	// The original starts while a copy only exists. Once that has taken the place over, it starts only if its operator insists.
+	restored := d.Restored(usb, nil)
 	d.Server.Stop()
 	d.Start()
+	restored.Keepmq("Last backup", "backup", "create", "--take-over")
+	d.Server.Stop()
+	const reason = "a restored copy of this server has taken over"
+	d.Keepmq(reason, slices.Concat([]string{"serve", "--check", "--data", d.Dir}, d.Args)...)
+	_, err := server.Try(t, d.Dir, d.Args...)
+	if err == nil || !strings.Contains(err.Error(), reason) {
+		t.Fatalf("the start of the original: %v", err)
+	}
+	d.Args = slices.Concat(d.Args, strings.Fields(regexp.MustCompile(`--accept-rollback \w+`).FindString(err.Error())))
+	d.Start()
+	backUp()
 	has(d, 20, "[1 2]")
 }
 

@@ -116,6 +116,17 @@ func TestRestoredCopyLeavesRoutesAndBridgesToTheOriginal(t *testing.T) {
 		c.API.Call(http.MethodGet, "/orgs/plain1/bridges/depot", nil, &b)
 		return b.State.Status != "stopped"
 	})
+
+	// A backup that was made while they were paused does not pause them again.
+	c.Server.Stop()
+	d.Typed("route enable off", "")
+	d.Typed("backup create", "Last backup")
+	d.Server.Stop()
+	c = d.Restored(usb, nil, d.Args...)
+	c.Typed("backup create --take-over", "Last backup")
+	c.Typed("backup resume-routes", "Routes resumed: +3")
+	c.Typed("restore --org plain1 --yes --from "+usb, "Restored")
+	paused(c, "")
 }
 
 func TestPrintedCommandStartsAServerThatDevicesAccept(t *testing.T) {

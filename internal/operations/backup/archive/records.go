@@ -2,8 +2,11 @@ package archive
 
 import (
 	"bufio"
+	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"slices"
@@ -50,42 +53,70 @@ const (
 	spoolFreeStep = 64 << 20
 )
 
-// A Spool holds records in a file without a name, which a crash cannot leave behind.
+// spoolMemory is how much a Spool holds in memory. So most servers can make a backup while their own disk is full.
+const spoolMemory = 32 << 20
+
+// A Spool holds records, the first in memory and the rest in a file without a name, which a crash cannot leave behind.
 type Spool struct {
-	file   *os.File
-	size   int64
-	synced int64 // size at the last sync
+	dir    string
+	total  int64    // the bytes of all records
+	file   *os.File // nil until it is needed
+	size   int64    // of file
+	synced int64    // size at the last sync
 }
 
-// NewSpool makes a Spool on the disk of dir.
-func NewSpool(dir string) (*Spool, error) {
-	f, err := os.CreateTemp(dir, "spool.*.new")
-	if err != nil {
-		return nil, err
-	}
-	return &Spool{file: f}, os.Remove(f.Name())
-}
+// NewSpool returns a Spool that uses the disk of dir.
+func NewSpool(dir string) *Spool { return &Spool{dir: dir} }
 
 // Keep reads all records now, and returns them for later.
 func (s *Spool) Keep(records Records) (Records, error) {
-	w, start := bufio.NewWriterSize(s.file, 64<<10), s.size
+	var head []byte
+	w, start := bufio.NewWriterSize(spoolFile{s}, 64<<10), s.size
 	err := records(func(key, value []byte) error {
-		n, err := w.Write(appendRecord(w.AvailableBuffer(), key, value))
-		s.size += int64(n)
-		if err != nil || s.size-s.synced < spoolSyncStep {
-			return err
+		record := appendRecord(w.AvailableBuffer(), key, value)
+		if s.total += int64(len(record)); s.total <= spoolMemory {
+			head = append(head, record...)
+			return nil
 		}
-		s.synced = s.size
-		return s.file.Sync()
+		_, err := w.Write(record)
+		return err
 	})
-	size := s.size - start
+	err = cmp.Or(err, w.Flush())
+	file, size := s.file, s.size-start
 	return func(add func(key, value []byte) error) error {
-		return readRecords(io.NewSectionReader(s.file, start, size), add)
-	}, errors.Join(err, w.Flush())
+		return readRecords(io.MultiReader(bytes.NewReader(head), io.NewSectionReader(file, start, size)), add)
+	}, err
+}
+
+// spoolFile appends to the file of a Spool.
+type spoolFile struct{ *Spool }
+
+func (s spoolFile) Write(data []byte) (n int, err error) {
+	if s.file == nil {
+		if s.file, err = os.CreateTemp(s.dir, "spool.*.new"); err != nil {
+			return 0, err
+		}
+		if err := os.Remove(s.file.Name()); err != nil {
+			return 0, err
+		}
+	}
+	n, err = s.file.Write(data)
+	s.size += int64(n)
+	if err != nil {
+		return n, fmt.Errorf("the server's own disk needs room for a copy of the database: %w", err)
+	}
+	if s.size-s.synced < spoolSyncStep {
+		return n, nil
+	}
+	s.synced = s.size
+	return n, s.file.Sync()
 }
 
 // Close frees the space.
 func (s *Spool) Close() error {
+	if s.file == nil {
+		return nil
+	}
 	for size := s.size - spoolFreeStep; size > 0; size -= spoolFreeStep {
 		if s.file.Truncate(size) != nil || s.file.Sync() != nil {
 			break // closing frees the rest

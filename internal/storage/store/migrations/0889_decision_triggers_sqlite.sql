@@ -1553,19 +1553,19 @@ END;
 -- +goose StatementBegin
 DROP TRIGGER IF EXISTS decision_artifact_insert;
 CREATE TRIGGER decision_artifact_insert AFTER INSERT ON artifact
-    WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM decision WHERE org = NEW.org AND subject = 'artifact' AND name = NEW."name" || char(31) || NEW."version"))
+    WHEN NOT EXISTS (SELECT 1 FROM decision_pause)
 BEGIN
     INSERT INTO decision SELECT NEW.org, 'artifact', NEW."name" || char(31) || NEW."version",
-        json_object('name', NEW."name", 'version', NEW."version", 'state', NEW."state", 'reason', NEW."reason"), FALSE, 0, 0
+        json_object('name', NEW."name", 'version', NEW."version", 'state', NEW."state", 'reason', NEW."reason", 'size', CAST(NEW."size" AS TEXT), 'sha256', NEW."sha256", 'sha1', NEW."sha1", 'md5', NEW."md5", 'created_at', CAST(NEW."created_at" AS TEXT)), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
 END;
 DROP TRIGGER IF EXISTS decision_artifact_update;
-CREATE TRIGGER decision_artifact_update AFTER UPDATE OF "name", "version", "state", "reason" ON artifact
-    WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."name" IS DISTINCT FROM NEW."name" OR OLD."version" IS DISTINCT FROM NEW."version" OR OLD."state" IS DISTINCT FROM NEW."state" OR OLD."reason" IS DISTINCT FROM NEW."reason")
+CREATE TRIGGER decision_artifact_update AFTER UPDATE OF "name", "version", "state", "reason", "size", "sha256", "sha1", "md5", "created_at" ON artifact
+    WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."name" IS DISTINCT FROM NEW."name" OR OLD."version" IS DISTINCT FROM NEW."version" OR OLD."state" IS DISTINCT FROM NEW."state" OR OLD."reason" IS DISTINCT FROM NEW."reason" OR OLD."size" IS DISTINCT FROM NEW."size" OR OLD."sha256" IS DISTINCT FROM NEW."sha256" OR OLD."sha1" IS DISTINCT FROM NEW."sha1" OR OLD."md5" IS DISTINCT FROM NEW."md5" OR OLD."created_at" IS DISTINCT FROM NEW."created_at")
 BEGIN
     INSERT INTO decision SELECT NEW.org, 'artifact', NEW."name" || char(31) || NEW."version",
-        json_object('name', NEW."name", 'version', NEW."version", 'state', NEW."state", 'reason', NEW."reason"), FALSE, 0, 0
+        json_object('name', NEW."name", 'version', NEW."version", 'state', NEW."state", 'reason', NEW."reason", 'size', CAST(NEW."size" AS TEXT), 'sha256', NEW."sha256", 'sha1', NEW."sha1", 'md5', NEW."md5", 'created_at', CAST(NEW."created_at" AS TEXT)), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
 END;

@@ -1711,9 +1711,9 @@ CREATE OR REPLACE TRIGGER decision_edge_policy_delete AFTER DELETE ON edge_polic
 
 -- +goose StatementBegin
 CREATE OR REPLACE FUNCTION decision_artifact_insert() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
-    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM decision WHERE org = NEW.org AND subject = 'artifact' AND name = NEW."name" || chr(31) || NEW."version")) THEN
+    IF NOT EXISTS (SELECT 1 FROM decision_pause) THEN
     INSERT INTO decision SELECT NEW.org, 'artifact', NEW."name" || chr(31) || NEW."version",
-        CAST(json_build_object('name', NEW."name", 'version', NEW."version", 'state', NEW."state", 'reason', NEW."reason") AS TEXT), FALSE, 0, 0
+        CAST(json_build_object('name', NEW."name", 'version', NEW."version", 'state', NEW."state", 'reason', NEW."reason", 'size', CAST(NEW."size" AS TEXT), 'sha256', NEW."sha256", 'sha1', NEW."sha1", 'md5', NEW."md5", 'created_at', CAST(NEW."created_at" AS TEXT)) AS TEXT), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
     END IF;
@@ -1721,15 +1721,15 @@ CREATE OR REPLACE FUNCTION decision_artifact_insert() RETURNS trigger LANGUAGE p
 END $$;
 CREATE OR REPLACE TRIGGER decision_artifact_insert AFTER INSERT ON artifact FOR EACH ROW EXECUTE FUNCTION decision_artifact_insert();
 CREATE OR REPLACE FUNCTION decision_artifact_update() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
-    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."name" IS DISTINCT FROM NEW."name" OR OLD."version" IS DISTINCT FROM NEW."version" OR OLD."state" IS DISTINCT FROM NEW."state" OR OLD."reason" IS DISTINCT FROM NEW."reason") THEN
+    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."name" IS DISTINCT FROM NEW."name" OR OLD."version" IS DISTINCT FROM NEW."version" OR OLD."state" IS DISTINCT FROM NEW."state" OR OLD."reason" IS DISTINCT FROM NEW."reason" OR OLD."size" IS DISTINCT FROM NEW."size" OR OLD."sha256" IS DISTINCT FROM NEW."sha256" OR OLD."sha1" IS DISTINCT FROM NEW."sha1" OR OLD."md5" IS DISTINCT FROM NEW."md5" OR OLD."created_at" IS DISTINCT FROM NEW."created_at") THEN
     INSERT INTO decision SELECT NEW.org, 'artifact', NEW."name" || chr(31) || NEW."version",
-        CAST(json_build_object('name', NEW."name", 'version', NEW."version", 'state', NEW."state", 'reason', NEW."reason") AS TEXT), FALSE, 0, 0
+        CAST(json_build_object('name', NEW."name", 'version', NEW."version", 'state', NEW."state", 'reason', NEW."reason", 'size', CAST(NEW."size" AS TEXT), 'sha256', NEW."sha256", 'sha1', NEW."sha1", 'md5', NEW."md5", 'created_at', CAST(NEW."created_at" AS TEXT)) AS TEXT), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
     END IF;
     RETURN NULL;
 END $$;
-CREATE OR REPLACE TRIGGER decision_artifact_update AFTER UPDATE OF "name", "version", "state", "reason" ON artifact FOR EACH ROW EXECUTE FUNCTION decision_artifact_update();
+CREATE OR REPLACE TRIGGER decision_artifact_update AFTER UPDATE OF "name", "version", "state", "reason", "size", "sha256", "sha1", "md5", "created_at" ON artifact FOR EACH ROW EXECUTE FUNCTION decision_artifact_update();
 CREATE OR REPLACE FUNCTION decision_artifact_delete() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF NOT EXISTS (SELECT 1 FROM decision_pause) THEN
     DELETE FROM decision WHERE org = OLD.org AND subject = 'artifact' AND name = OLD."name" || chr(31) || OLD."version";
