@@ -206,7 +206,7 @@ type App struct {
 // AppChange is as the API has it.
 type AppChange struct {
 	Disabled *bool      `json:"disabled,omitzero"` // Disabled: connections are closed at once and new ones refused, also those of API keys that were made with it.
-	Rights   *AppRights `json:"rights,omitzero"`   // Its new rights. It keeps the limits that this leaves out. The caller becomes its owner.
+	Rights   *AppRights `json:"rights,omitzero"`   // Its new rights. It keeps the limits that this leaves out. Its present rights, or more than its owner has, take it over.
 }
 
 // AppRights is as the API has it.

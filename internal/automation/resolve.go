@@ -2,7 +2,9 @@ package automation
 
 import (
 	"cmp"
+	"bytes"
 	"context"
+	"encoding/json"
 	"slices"
 	"time"
 
@@ -74,7 +76,16 @@ func (s *Service) resolve(ctx context.Context, a iam.Actor, org auth.OrgID, d De
 	if err := s.resolveTargets(ctx, x, r); err != nil {
 		return nil, err
 	}
+	if x.Group == old.Group && !x.Definition.equal(&old.Definition) {
+		x.GroupCreated = old.GroupCreated // a change of something else does not choose a new group of that name
+	}
 	return x, s.tryAction(ctx, a, x, r, targets)
+}
+
+func (d *Definition) equal(other *Definition) bool {
+	a, _ := json.Marshal(d) // texts and numbers always marshal
+	b, _ := json.Marshal(other)
+	return bytes.Equal(a, b)
 }
 
 // checkNames replaces the remaining checks of resolve while a configuration file is compared with the organisation.

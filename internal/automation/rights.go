@@ -175,7 +175,7 @@ func (x *record) checkGroup(ctx context.Context, tx *store.Tx) error {
 		return err
 	}
 	if err != nil || group.Created.UnixMicro() != x.GroupCreated {
-		return errs.E(errs.Conflict, "its group %q was deleted; a new one of that name counts once you save the automation again", x.Group)
+		return errs.E(errs.Conflict, "its group %q was deleted; to use a new one of that name, save the unchanged automation again", x.Group)
 	}
 	return nil
 }

@@ -187,3 +187,18 @@ func TestAutomationKeepsItsReach(t *testing.T) {
 	w.runNow("on")
 	w.matches(w.sent("r1"), "on")
 }
+
+func TestAnotherChangeChoosesNoNewGroup(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.create(w.owner, lights("on", "18:00"))
+	require.OK(t, w.cfg.Devices.DeleteGroup(w.ctx(), w.owner, w.org, "acme"))
+	w.at("01-01 12:00")
+	require.Value(w.cfg.Devices.CreateGroup(w.ctx(), w.owner, records.Group{Org: w.org, ID: "acme"}))
+	w.join("acme", "r1")
+	require.Value(w.Replace(w.ctx(), w.owner, w.org, "on", lights("on", "17:00")))
+	w.refused(iamtest.Second(w.Start(w.ctx(), w.owner, w.org, "on", "", false)), "was deleted")
+	require.Value(w.Replace(w.ctx(), w.owner, w.org, "on", lights("on", "17:00")))
+	w.runNow("on")
+	w.matches(w.sent("r1"), "on")
+}

@@ -147,7 +147,7 @@ func appList(e *env) *cobra.Command {
 func appRights(e *env) *cobra.Command {
 	var x rights
 	c := newCommand("set KEY [--role ROLE]", "Set the role of an API key, limited by your own permissions", args(1, 1))
-	c.Long = "You become the key's owner. It keeps the rights that you do not mention."
+	c.Long = "It keeps the rights that you do not mention. You become its owner if you change nothing, or give it more than its owner has."
 	x.flags(c, "")
 	c.Flags().StringSliceVar(&x.only, "only", nil, "restrict it to this permission, for example device:read; repeatable")
 	wholeRole := c.Flags().Bool("whole-role", false, "lift --only")

@@ -162,6 +162,7 @@ func authorityUpdate(e *env) *cobra.Command {
 	c.Example = "  keepmq authority set ID --active=false"
 	f.add(c)
 	c.Flags().BoolVar(&active, "active", true, "whether its devices may connect")
+	yes := yesFlag(c)
 	return withRun(c, func(ctx context.Context, a []string) error {
 		crl, err := f.revocationList()
 		if err != nil {
@@ -181,8 +182,22 @@ func authorityUpdate(e *env) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if in.Crl != nil && crl == "" && !*yes {
+			if err := e.confirmReadmission(ctx, r, a[0]); err != nil {
+				return err
+			}
+		}
 		return answerOf(r.api().UpdateAuthority(ctx, r.org, a[0], in)).print(e, e.printAuthority)
 	})
+}
+
+// confirmReadmission asks before the revocation list of an authority is removed, if it has any revocations.
+func (e *env) confirmReadmission(ctx context.Context, r *remote, id string) error {
+	x, err := r.api().GetAuthority(ctx, r.org, id)
+	if err != nil || x.Revoked == 0 {
+		return err
+	}
+	return e.agreed(fmt.Sprintf("Without the list, its revoked certificates (%d) can connect again.", x.Revoked), "the list was not removed")
 }
 
 func authorityList(e *env) *cobra.Command {

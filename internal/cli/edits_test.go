@@ -181,8 +181,8 @@ func (w *editWalk) flatten(into map[string]string, at string, value any) {
 	if slices.Contains(derived, path.Base(at)) {
 		return
 	}
-	if items := itemsOf(value); path.Base(at) == "items" {
-		for i, item := range items {
+	if path.Base(at) == "items" {
+		for i, item := range itemsOf(value) {
 			w.flatten(into, at+"/"+cmp.Or(textOf(objectOf(item)["name"]), fmt.Sprint(i)), item)
 		}
 		return
@@ -470,7 +470,8 @@ func (w *editWalk) walkForms() {
 			if changed := differences(w.state, after); len(changed) > 0 {
 				w.t.Errorf("saving the untouched form of %s changes %v", address, changed)
 			}
-			if w.state = after; status == http.StatusOK {
+			w.state = after
+			if status == http.StatusOK {
 				forms++
 			}
 		}

@@ -114,7 +114,7 @@ func (s *Set) Flush(ctx context.Context) {
 // watchProviders checks members with their sign-in providers until ctx ends.
 func (s *Set) watchProviders(ctx context.Context) {
 	if s.signIn != nil {
-		s.Registry.People.WatchProviders(ctx, s.signIn, s.Alerts.ProviderChecked)
+		s.Registry.People.WatchProviders(ctx, s.signIn, s.Backups.IsCopy, s.Alerts.ProviderChecked)
 	}
 }
 

@@ -17,12 +17,17 @@ type Checker interface {
 	Exists(ctx context.Context, p auth.Principal) (bool, error)
 	May(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.Permission, scope rbac.Scope) error
 	Topics(ctx context.Context, org auth.OrgID) (*mapping.Table, error)
-	Allowed(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Set, error)
-	AllowedForAll(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Set, error)
-	HasRights(ctx context.Context, a iam.Actor, org auth.OrgID) (bool, error)
+	Permissions
 	Receivers
 	Dependents
 	Reaches
+}
+
+// Permissions has the methods that list what an actor may do.
+type Permissions interface {
+	Allowed(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Set, error)
+	AllowedForAll(ctx context.Context, a iam.Actor, org auth.OrgID) (rbac.Set, error)
+	HasRights(ctx context.Context, a iam.Actor, org auth.OrgID) (bool, error)
 }
 
 // Receivers has the methods that decide who may receive readings and alerts.

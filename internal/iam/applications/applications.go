@@ -247,10 +247,8 @@ func Change(ctx context.Context, r *Service, a iam.Actor, org auth.OrgID, key, a
 	})
 }
 
-// SetApplicationRights gives an API key what to says: role, permissions, and
-// resource groups. Its connections go on with these, and a stands behind it now,
-// unless it is one of a service account. A key that a takes over in this way keeps
-// the limits that to does not mention; see keepLimits.
+// SetApplicationRights gives an API key what to says: role, permissions, and resource groups. Its connections go on with these.
+// Its owner stays, unless the actor takes it over; see takesOver and keepLimits.
 func (r *Service) SetApplicationRights(ctx context.Context, a iam.Actor, to records.Application) error {
 	if err := a.MayStandBehind(); err != nil {
 		return err
@@ -268,7 +266,11 @@ func (r *Service) SetApplicationRights(ctx context.Context, a iam.Actor, to reco
 			if to.KeepsPermissions {
 				to.Permissions = p.Permissions
 			}
-			if p.Maker.Kind == auth.Service {
+			isTaken, err := r.takesOver(ctx, tx, p, to)
+			if err != nil {
+				return err
+			}
+			if !isTaken {
 				to.Maker = p.Maker
 			}
 			if err := r.keepLimits(ctx, tx, p, &to); err != nil {

@@ -68,6 +68,32 @@ func ownerName(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.Holder, ke
 	return "", nil
 }
 
+// takesOver reports whether a change of rights makes its author the owner of an API key. It does if it changes nothing else, which is how
+// one asks for that, or if it adds permissions or devices that the owner lacks. A service account's key is never taken over.
+func (r *Service) takesOver(ctx context.Context, tx *store.Tx, old, to records.Application) (bool, error) {
+	if old.Maker.Kind == auth.Service || old.Maker.Kind == auth.System {
+		return old.Maker.Kind == auth.System, nil
+	}
+	had, err := old.Own(ctx, tx)
+	if err != nil {
+		return false, err
+	}
+	asked, err := to.Own(ctx, tx)
+	if err != nil {
+		return false, err
+	}
+	owner, err := records.ReadStanding(ctx, tx, old.Org, old.Maker, r.core.Now())
+	if err != nil {
+		return false, err
+	}
+	isSame := to.Role == old.Role && had.Covers(asked) && asked.Covers(had)
+	addsPermissions := !(owner.Rights.Set() | had.Set).Covers(asked.Set)
+	devices := rbac.Rights{Set: asked.Set & owner.Rights.Set(), Limited: asked.Limited, Groups: asked.Groups}
+	had.Set = devices.Set
+	addsDevices := !append(owner.Rights, had).Covers(devices)
+	return isSame || addsPermissions || addsDevices, nil
+}
+
 // keepLimits adjusts the new rights of an API key that changes its owner. The former owner knows the token, and that owner's rights
 // may have been the key's only limit. So the key keeps the groups that it could reach, unless other groups are named. It keeps the
 // permissions that it could use, unless other permissions or another role are named. The caller is told if the key gains any rights.
@@ -112,10 +138,12 @@ func (r *Service) keepLimits(ctx context.Context, tx *store.Tx, old records.Appl
 	if !before.Rights.Covers(after) {
 		iam.Warn(ctx, tx, "its present token can now do more than before")
 	}
-	if before.Lapse != "" && !old.Disabled {
-		iam.Warn(ctx, tx, "it had stopped because %s, and its present token now works again", before.Lapse.Cause())
+	if before.Lapse == "" || old.Disabled {
+		return nil
 	}
-	return nil
+	iam.Warn(ctx, tx, "it had stopped because %s, and is disabled so that its present token does not work again; replace that, then enable it", before.Lapse.Cause())
+	to.Disabled = true
+	return store.Exec(ctx, tx, `UPDATE application SET disabled = TRUE WHERE org = $1 AND key = $2`, old.Org, old.Key)
 }
 
 // SetOwnerAndRights stores the rights and the owner that an API key has in to, if h may give them.

@@ -74,7 +74,7 @@ func (x *ClientAuthority) SetRevocationList(file []byte) error {
 	order := list.Version.Compare(x.listVersion)
 	if order < 0 {
 		return errs.E(errs.Conflict, "crl: this list (%s) is older than the present one (%s); upload the CA's newest list. "+
-			"If the CA has restarted its numbers, remove the present list first", list.Version, x.listVersion)
+			"If the CA has restarted its numbers, remove the present list first, which admits its certificates again", list.Version, x.listVersion)
 	}
 	if order > 0 && x.listVersion.IsKnown() && !list.IsDelta {
 		x.revoked = ""

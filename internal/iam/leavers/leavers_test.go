@@ -270,3 +270,23 @@ func TestKeySaysWhyItHasStopped(t *testing.T) {
 		})
 	}
 }
+
+func TestEditOfAKeyNeitherRevivesNorNarrowsIt(t *testing.T) {
+	f, ctx := newFirm(t), t.Context()
+	give := func(role string) {
+		change := records.Application{Org: f.Org, Key: f.Key.Key, Role: role, KeepsLimit: true, KeepsPermissions: true}
+		require.OK(t, f.Applications.SetApplicationRights(ctx, f.Admin, change))
+	}
+	f.limit("ann", rbac.Owner)
+	give(rbac.Manager)
+	f.set("ann", members.MemberChange{Limited: new(false)})
+	f.wantSeen(f.Key.Key, f.Token, "d", "other")
+
+	f.set("ann", members.MemberChange{Disabled: new(true)})
+	give(rbac.Viewer)
+	f.wantSeen(f.Key.Key, f.Token)
+	give(rbac.Viewer) // which takes it over
+	f.wantSeen(f.Key.Key, f.Token)
+	require.OK(t, f.Applications.SetApplicationDisabled(ctx, f.Admin, f.Org, f.Key.Key, false))
+	f.wantSeen(f.Key.Key, f.Token, "d", "other")
+}

@@ -66,15 +66,19 @@ func setRefreshToken(ctx context.Context, tx *store.Tx, p SignInProvider, person
 	return errs.While("store refresh token", store.Exec(ctx, tx, q, p.uid, person, iam.OrNull(stored)))
 }
 
+// A CopyTest reports whether this is a restored server whose original may still serve org. Such a server asks no provider,
+// because it would use up the original's refresh tokens.
+type CopyTest func(ctx context.Context, org auth.OrgID) (bool, error)
+
 // WatchProviders calls CheckProviders at the start and then several times a day, until ctx ends.
-func (r *Service) WatchProviders(ctx context.Context, client *oidc.Client, report CheckReporter) {
-	check := func(ctx context.Context) error { return r.CheckProviders(ctx, client, report) }
+func (r *Service) WatchProviders(ctx context.Context, client *oidc.Client, isCopy CopyTest, report CheckReporter) {
+	check := func(ctx context.Context) error { return r.CheckProviders(ctx, client, isCopy, report) }
 	background.Run(ctx, r.core.Log, background.Job{Do: check, AtStart: true, Every: checkEvery, Waits: true,
 		Failure: "cannot check members with their sign-in providers; retrying"})
 }
 
 // CheckProviders asks every provider about its members. A provider's failure goes to report; the error is the server's own.
-func (r *Service) CheckProviders(ctx context.Context, client *oidc.Client, report CheckReporter) error {
+func (r *Service) CheckProviders(ctx context.Context, client *oidc.Client, isCopy CopyTest, report CheckReporter) error {
 	const q = `SELECT ` + providerColumns + ` FROM sign_in_provider WHERE NOT disabled AND org IN (SELECT id FROM org WHERE NOT disabled) ORDER BY org, name`
 	all, err := iam.List[SignInProvider](store.ForAll(ctx), r.core, q)
 	if err != nil {
@@ -84,7 +88,11 @@ func (r *Service) CheckProviders(ctx context.Context, client *oidc.Client, repor
 	rounds.SetLimit(providersAtOnce)
 	for _, p := range all {
 		rounds.Go(func() error {
-			failure, err := r.checkProvider(ctx, client, p)
+			copied, err := isCopy(iam.ForOrg(ctx, p.Org), p.Org)
+			failure := "this restored server has not taken over yet"
+			if err == nil && !copied {
+				failure, err = r.checkProvider(ctx, client, p)
+			}
 			if err != nil {
 				return fmt.Errorf("provider %s of %s: %w", p.Name, p.Org, err)
 			}

@@ -26,6 +26,7 @@ type claims = map[string]any
 
 // A checked is a company whose provider runs, and gives refresh tokens.
 type checked struct {
+	isCopy bool
 	*company
 	there  *oidctest.Provider
 	client *oidc.Client
@@ -90,7 +91,8 @@ func (f checked) wantAccess(v visitor, want bool) {
 func (f checked) check(want string) {
 	f.t.Helper()
 	got := "no report"
-	require.OK(f.t, f.People.CheckProviders(f.t.Context(), f.client, func(_ context.Context, _ auth.OrgID, _, failure string) error {
+	isCopy := func(context.Context, auth.OrgID) (bool, error) { return f.isCopy, nil }
+	require.OK(f.t, f.People.CheckProviders(f.t.Context(), f.client, isCopy, func(_ context.Context, _ auth.OrgID, _, failure string) error {
 		got = failure
 		return nil
 	}))
@@ -117,6 +119,18 @@ func TestLeaverAtTheProviderLosesSessionsAndKeys(t *testing.T) {
 		t.Error("the refusal is not audited")
 	}
 	f.wantAccess(f.visit("ann"), true) // the provider may have only ended her token
+}
+
+func TestRestoredCopyAsksNoProvider(t *testing.T) {
+	f := newChecked(t)
+	ann := f.visit("ann")
+	f.there.Change("ann", nil)
+	f.isCopy = true
+	f.check("has not taken over")
+	f.wantAccess(ann, true)
+	f.isCopy = false
+	f.check("")
+	f.wantAccess(ann, false)
 }
 
 func TestRefreshTokenIsSealed(t *testing.T) {

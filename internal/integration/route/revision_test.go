@@ -99,7 +99,8 @@ func TestEditNamesANewDestinationAndOtherDevices(t *testing.T) {
 	require.Value(f.registry.Devices.CreateGroup(t.Context(), root, records.Group{Org: ours, ID: "hall"}))
 	effects, err := f.Effects(t.Context(), other, ours, "out", Change{To: new(f.receiver.URL + "/new"), Devices: NamedDevices(nil, []string{"hall"})})
 	require.OK(t, err)
-	if len(effects) != 2 || effects[0] != "1 waiting message will go to the new destination." || !strings.Contains(effects[1], "other devices will be left out") {
+	if len(effects) != 2 || effects[0] != "1 waiting message will go to the new destination." ||
+		!strings.Contains(effects[1], "other devices will be left out") {
 		t.Errorf("got %q", effects)
 	}
 	_, err = f.Effects(t.Context(), f.key(records.Application{Org: theirs, Role: rbac.Owner}), ours, "out", Change{})

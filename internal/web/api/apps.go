@@ -145,7 +145,7 @@ func (s *server) getApp(ctx context.Context, actor iam.Actor, in *InApp) (*body[
 // AppChange is what to change of an API key; what is left out stays.
 type AppChange struct {
 	Disabled *bool      `json:"disabled,omitempty" doc:"Disabled: connections are closed at once and new ones refused, also those of API keys that were made with it."`
-	Rights   *AppRights `json:"rights,omitempty" doc:"Its new rights. It keeps the limits that this leaves out. The caller becomes its owner."`
+	Rights   *AppRights `json:"rights,omitempty" doc:"Its new rights. It keeps the limits that this leaves out. Its present rights, or more than its owner has, take it over."`
 }
 
 func (s *server) updateApp(ctx context.Context, actor iam.Actor, in *struct {
