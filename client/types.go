@@ -537,6 +537,7 @@ type Belonging struct {
 	Owner     string `json:"owner"`           // As KIND:ID. Unless seen is set, it is the member or one of their API keys.
 	Secret    bool   `json:"secret,omitzero"` // It has a token or an address that the member may know, and that a removal can replace.
 	Seen      bool   `json:"seen,omitzero"`   // The member does not own it, and was shown its token.
+	Sends     bool   `json:"sends,omitzero"`  // With seen: it sends data to an address that the member chose. Ending it disables it.
 	Unsure    bool   `json:"unsure,omitzero"` // With seen: the audit log no longer says who was shown the token. No default applies to it.
 }
 
@@ -3244,6 +3245,7 @@ type Member struct {
 	Email            string      `json:"email,omitzero"`   // The person's address, once they or their sign-in provider have confirmed it.
 	Expires          time.Time   `json:"expires,omitzero"` // When the membership ends; absent: never.
 	Groups           []string    `json:"groups,omitzero"`  // Resource groups. Not in lists.
+	Joined           []string    `json:"joined,omitzero"`  // Sign-in providers that they have joined, and that their rights do not come from. Omitted in lists.
 	Limited          bool        `json:"limited,omitzero"` // Limit its rights to the devices in groups.
 	Name             string      `json:"name"`
 	Org              string      `json:"org"`
@@ -3268,6 +3270,7 @@ type MemberChange struct {
 
 // MemberRemoval is as the API has it.
 type MemberRemoval struct {
+	Addresses    string          `json:"addresses,omitzero"`     // For what sends data to an address that the member chose. Absent: end, if that is the default.
 	Default      string          `json:"default,omitzero"`       // The action for all that items leave out. What an API key owns follows that key.
 	DeviceTokens string          `json:"device_tokens,omitzero"` // For the tokens of devices and MQTT users that the member was shown.
 	DryRun       bool            `json:"dry_run,omitzero"`       // Say what would happen, and change nothing.
@@ -4264,6 +4267,7 @@ type RemovalOutcome struct {
 	Result    string `json:"result"`           // What is stopped has no owner until somebody takes it over.
 	Secret    bool   `json:"secret,omitzero"`  // It has a token or an address that the member may know, and that a removal can replace.
 	Seen      bool   `json:"seen,omitzero"`    // The member does not own it, and was shown its token.
+	Sends     bool   `json:"sends,omitzero"`   // With seen: it sends data to an address that the member chose. Ending it disables it.
 	Token     string `json:"token,omitzero"`   // The new token, or the new address of a link. Shown this once.
 	Unsure    bool   `json:"unsure,omitzero"`  // With seen: the audit log no longer says who was shown the token. No default applies to it.
 }
@@ -4866,8 +4870,9 @@ type SignInProvider struct {
 
 // SignInSettings is as the API has it.
 type SignInSettings struct {
-	ClientID     string      `json:"client_id"`     // KeepMQ's client ID at the provider. Register the redirect URI https://HOST/sign-in/callback.
-	Days         int64       `json:"days,omitzero"` // How long a membership, and the member's API keys, stay valid after a sign-in.
+	BeyondGroups bool        `json:"beyond_groups,omitzero"` // Allow that a team gives people more devices than the groups to which they are limited.
+	ClientID     string      `json:"client_id"`              // KeepMQ's client ID at the provider. Register the redirect URI https://HOST/sign-in/callback.
+	Days         int64       `json:"days,omitzero"`          // How long a membership, and the member's API keys, stay valid after a sign-in.
 	Disabled     bool        `json:"disabled,omitzero"`
 	GroupsClaim  string      `json:"groups_claim,omitzero"`  // The claim in the ID token, or else the user info, that lists the person's groups. Default: groups.
 	Issuer       string      `json:"issuer"`                 // Its https URL, as in the iss claim of its tokens.

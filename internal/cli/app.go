@@ -84,8 +84,10 @@ func namedLimit(c *cobra.Command) explicit {
 	return explicit{"limited": false}.ifGiven(c)
 }
 
+const beyondGroupsUsage = "allow that a team gives people more devices than their own groups have"
+
 func (x *rights) beyondFlag(c *cobra.Command) {
-	c.Flags().BoolVar(&x.beyond, "beyond-groups", false, "allow that a team gives people more devices than their own groups have")
+	c.Flags().BoolVar(&x.beyond, "beyond-groups", false, beyondGroupsUsage)
 }
 
 // keepRole gives x the present role of an item, unless --role names another. unread is the error of reading the item.

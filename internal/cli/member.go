@@ -48,8 +48,12 @@ func memberEmail(m client.Member) string {
 // memberTerms says what a member's sign-in provider gives, and what an administrator has taken from that.
 func memberTerms(m client.Member) string {
 	t := m.SingleSignOn
+	joined := ""
+	if len(m.Joined) > 0 {
+		joined = "joined to " + strings.Join(m.Joined, ", ")
+	}
 	if t.ProviderRole == "" {
-		return ""
+		return joined
 	}
 	text := "their groups last gave the role " + t.ProviderRole
 	if len(t.ProviderGroups) > 0 {
@@ -66,6 +70,9 @@ func memberTerms(m client.Member) string {
 	}
 	if m.State == "lapsed" {
 		text += "; no access until the provider lets them sign in again"
+	}
+	if joined != "" {
+		text += "; also " + joined
 	}
 	return text
 }

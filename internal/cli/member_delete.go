@@ -20,7 +20,7 @@ const (
 // removalFlags say what becomes of a leaver's belongings.
 type removalFlags struct {
 	handOver, end, newTokens, keepTokens, dryRun bool
-	deviceTokens                                 string
+	deviceTokens, addresses                      string
 	except                                       []string
 }
 
@@ -29,18 +29,19 @@ func memberDelete(e *env) *cobra.Command {
 	c := newCommand("delete PERSON", "Remove a member, or leave, and take over or end what they own", args(1, 1))
 	yes := yesFlag(c)
 	c.Flags().BoolVar(&x.handOver, "hand-over", false, "take over their API keys, links, routes and automations, which keep their limits")
-	c.Flags().BoolVar(&x.end, "end", false, "delete all that they own, and replace the other tokens that they were shown")
+	c.Flags().BoolVar(&x.end, "end", false, "delete all that they own, replace the other tokens that they were shown, and end the addresses that they chose")
 	c.Flags().StringArrayVar(&x.except, "except", nil, "do the opposite with this item, by its name or as the list has it; repeatable")
 	c.Flags().BoolVar(&x.newTokens, "new-tokens", false, "replace the tokens and link addresses that they know, and print the new ones once")
-	c.Flags().BoolVar(&x.keepTokens, "keep-tokens", false, "let the tokens and link addresses that they know go on working")
+	c.Flags().BoolVar(&x.keepTokens, "keep-tokens", false, "let the tokens that they know, and the addresses that they know or chose, go on working")
 	c.Flags().StringVar(&x.deviceTokens, "device-tokens", "", "end or keep the tokens of devices and MQTT users that they were shown")
+	c.Flags().StringVar(&x.addresses, "addresses", "", "end or keep the contacts, webhooks, actions and connectors whose address they chose")
 	c.Flags().BoolVar(&x.dryRun, "dry-run", false, "only list what they own or, with --hand-over or --end, what would become of it")
 	c.MarkFlagsMutuallyExclusive("hand-over", "end")
 	c.MarkFlagsMutuallyExclusive("new-tokens", "keep-tokens")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		person, chosen := a[0], x.handOver || x.end
-		if !chosen && (x.newTokens || x.keepTokens || x.deviceTokens != "" || len(x.except) > 0) {
-			return usage(c, "--new-tokens, --keep-tokens, --device-tokens and --except need --hand-over or --end")
+		if !chosen && (x.newTokens || x.keepTokens || x.deviceTokens != "" || x.addresses != "" || len(x.except) > 0) {
+			return usage(c, "--new-tokens, --keep-tokens, --device-tokens, --addresses and --except need --hand-over or --end")
 		}
 		if !chosen && x.dryRun {
 			return answerOf(r.api().ListBelongings(ctx, r.org, person)).print(e, e.printBelongings)
@@ -92,7 +93,8 @@ func (x removalFlags) request(c *cobra.Command, list client.Belongings) (client.
 	if x.end {
 		usual, opposite = opposite, usual
 	}
-	in := client.MemberRemoval{Default: usual, NewTokens: x.newTokens, KeepTokens: x.keepTokens, DeviceTokens: x.deviceTokens, DryRun: x.dryRun}
+	in := client.MemberRemoval{Default: usual, NewTokens: x.newTokens, KeepTokens: x.keepTokens, DeviceTokens: x.deviceTokens,
+		Addresses: x.addresses, DryRun: x.dryRun}
 	for _, name := range x.except {
 		matches := slices.DeleteFunc(slices.Clone(list.Items), func(b client.Belonging) bool {
 			return name != b.Item && name != b.Name && b.Kind+":"+name != b.Item
@@ -157,18 +159,24 @@ func (e *env) askAboutBelongings(list client.Belongings) (in client.MemberRemova
 			return in, err
 		}
 	}
+	if action != "each" && slices.ContainsFunc(list.Items, func(b client.Belonging) bool { return b.Sends }) {
+		in.Addresses, err = e.pick("End what sends data to the addresses that they chose? It is then disabled.", "end", "keep")
+		if err != nil {
+			return in, err
+		}
+	}
 	if action == "end" {
 		return in, nil
 	}
 	renew := ""
-	if action == "take" && slices.ContainsFunc(list.Items, func(b client.Belonging) bool { return b.Secret && !b.InDevices }) {
+	if action == "take" && slices.ContainsFunc(list.Items, func(b client.Belonging) bool { return b.Secret && !b.InDevices && !b.Sends }) {
 		renew, err = e.pick("Replace the tokens and addresses that they know? The old ones stop working at once.", "yes", "no")
 		if err != nil {
 			return in, err
 		}
 	}
 	for _, b := range list.Items {
-		if b.Ends != "" || b.InDevices && action != "each" {
+		if b.Ends != "" || (b.InDevices || b.Sends) && action != "each" {
 			continue
 		}
 		choice := client.RemovalChoice{Item: b.Item, Action: actionHandOver, NewToken: renew == "yes" && !b.Unsure, KeepToken: renew == "no"}
@@ -188,6 +196,8 @@ func (e *env) askAboutBelonging(b client.Belonging) (client.RemovalChoice, error
 	switch {
 	case b.InDevices:
 		question, answers = "end it, which shuts the devices out until they get new tokens, or keep it?", []string{"end", "keep"}
+	case b.Sends:
+		question, answers = "end it, which disables it, or keep sending to the address that they chose?", []string{"end", "keep"}
 	case b.Seen:
 		question, answers = "give it a new token, or keep the one that they may know?", []string{"new", "keep"}
 	case b.Secret:
@@ -222,7 +232,11 @@ func (e *env) printRemoval(person string, result client.RemovalResult, dryRun bo
 		if dryRun && o.Renewed {
 			token = "would be replaced"
 		}
-		rows = append(rows, []string{o.Item, o.Name, strings.ReplaceAll(o.Result, "_", " "), token})
+		outcome := strings.ReplaceAll(o.Result, "_", " ")
+		if o.Result == "kept" && o.Renewed {
+			outcome = "replaced"
+		}
+		rows = append(rows, []string{o.Item, o.Name, outcome, token})
 	}
 	if len(rows) > 0 {
 		if err := e.table([]string{"ITEM", "NAME", "RESULT", "NEW TOKEN"}, rows); err != nil {

@@ -36,6 +36,7 @@ func providerSet(e *env) *cobra.Command {
 	f.StringSliceVar(&in.SecondFactor, "second-factor", nil, `the amr or acr values that count as a second factor; "": none`)
 	f.Int64Var(&in.Days, "days", 30, "how long a membership stays valid after a sign-in")
 	f.BoolVar(&in.Disabled, "disabled", false, "disable the provider; --disabled=false enables it")
+	f.BoolVar(&in.BeyondGroups, "beyond-groups", false, beyondGroupsUsage)
 	ask := askAboutLosses(c)
 	return withRun(c, func(ctx context.Context, a []string) error {
 		for _, s := range roles {

@@ -85,6 +85,7 @@ func New(ctx context.Context, c Config) (*Set, error) {
 		Mail:         s.Post.Mail,
 	})
 	s.Registry.People.OnNarrowing(s.Alerts.RaiseNarrowed)
+	s.Registry.Access.OnOwnerAlert(s.Alerts.RaiseForOwners)
 	s.followLimitLog()
 	return s, nil
 }
@@ -108,7 +109,7 @@ func (s *Set) Open(ctx context.Context, p Process) error {
 	s.Registry.Access.SetReferences(catalog.References)
 	s.Registry.Access.AddBelongings(
 		s.Dashboards.Belongings(), s.Routes.Belongings(), s.Automations.Belongings(), s.Commands.Belongings(), s.Jobs.Belongings(),
-		s.Artifacts.Belongings(),
+		s.Artifacts.Belongings(), s.Alerts.Belongings(), s.Forwarding.Belongings(),
 	)
 	return s.LocalNetworks.Load(ctx)
 }

@@ -22,7 +22,7 @@ const (
 	KindBridge = "bridge"
 )
 
-// A Belonging is something that runs on a member's rights, or something else whose token the member was shown.
+// A Belonging is something that runs on a member's rights, or something else whose token they were shown or whose address they chose.
 type Belonging struct {
 	Kind, ID string
 	Name     string // for people; may be empty
@@ -35,9 +35,11 @@ type Belonging struct {
 	Secret bool // it has a token or an address that the member may know
 	// InDevices is set only with Seen. Its secret is installed in devices, which stay out until somebody gives them another.
 	InDevices bool
-	Idle      bool   // somebody has disabled or paused it
-	Ends      string // why it cannot be handed over, or ""
-	Note      string // what else to know before deciding
+	// Sends is set only with Seen and Secret. It sends data to an address that the member chose, and its Handler.Renew disables it.
+	Sends bool
+	Idle  bool   // somebody has disabled or paused it
+	Ends  string // why it cannot be handed over, or ""
+	Note  string // what else to know before deciding
 
 	// Uses are the permissions that affect what it does. Needs are the permissions without which it cannot work at all.
 	Uses, Needs rbac.Set

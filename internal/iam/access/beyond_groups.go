@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -16,7 +17,8 @@ import (
 )
 
 // A person who is limited to groups may get more devices through teams. No change may add to that excess unless the request says so.
-// Permit puts every change that needs member:write under this comparison, so no service checks it, and none can forget to.
+// Permit puts every change that needs member:write, or issuer:write for a sign-in provider, under this comparison. So no service
+// checks it, and none can forget to. A change that no administrator makes is compared too, and raises an alert; see AlertOfExcess.
 //
 //	Ann has the group acme, and joins a team for all devices          refused: her excess grows from nothing to everything
 //	Ann is in a team for acme, which also gets globex                 refused: it grows by globex
@@ -51,24 +53,56 @@ func compareExcess(ctx context.Context, org auth.OrgID, h rbac.Holder) context.C
 		return ctx
 	}
 	return iam.WithComparison(ctx, func(ctx context.Context, tx *store.Tx, change func() error) error {
-		before, err := readLimitedAccounts(ctx, tx, org)
-		if err != nil {
-			return err
-		}
-		if err := change(); err != nil {
-			return err
-		}
-		after, err := readLimitedAccounts(ctx, tx, org)
-		if err != nil {
-			return err
-		}
-		for _, id := range slices.Sorted(maps.Keys(after)) {
-			if gained := after[id].gainOver(before[id]); gained != "" {
-				return refuseGain(ctx, tx, h, id, after[id], gained)
-			}
-		}
-		return nil
+		return eachGain(ctx, tx, org, change, func(id string, x limitedAccount, gained string) error {
+			return refuseGain(ctx, tx, h, id, x, gained)
+		})
 	})
+}
+
+// AlertOfExcess runs a change of m that cannot be refused, because no administrator makes it. If the change takes m beyond
+// their groups, the owners get an alert.
+func (r *Guard) AlertOfExcess(ctx context.Context, tx *store.Tx, m records.Member, change func() error) error {
+	if len(m.Teams) == 0 {
+		return change()
+	}
+	return eachGain(ctx, tx, m.Org, change, func(id string, x limitedAccount, gained string) error {
+		team := x.excess[gained]
+		summary := fmt.Sprintf("A member is now limited to the groups [%s], but the team %q still gives them %s. "+
+			"If that is not meant, run: keepmq team remove %s %s", strings.Join(x.groups, " "), team, describeGain(gained), team, id)
+		return r.AlertOwners(ctx, tx, OwnerAlert{Org: m.Org, Rule: RuleBeyond, Person: id, Summary: summary})
+	})
+}
+
+// eachGain is the comparison. It runs change, and calls found for each account whose excess has grown by it.
+func eachGain(ctx context.Context, tx *store.Tx, org auth.OrgID, change func() error, found func(id string, x limitedAccount, gained string) error) error {
+	before, err := readLimitedAccounts(ctx, tx, org)
+	if err != nil {
+		return err
+	}
+	if err := change(); err != nil {
+		return err
+	}
+	after, err := readLimitedAccounts(ctx, tx, org)
+	if err != nil {
+		return err
+	}
+	for _, id := range slices.Sorted(maps.Keys(after)) {
+		gained := after[id].gainOver(before[id])
+		if gained == "" {
+			continue
+		}
+		if err := found(id, after[id], gained); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func describeGain(gained string) string {
+	if gained == allDevices {
+		return "all devices"
+	}
+	return "the devices of the group " + safetext.Quote(gained)
 }
 
 // gainOver returns a part of the excess that the account did not have before, or "".
@@ -90,13 +124,11 @@ func (x limitedAccount) gainOver(before limitedAccount) string {
 }
 
 func refuseGain(ctx context.Context, tx *store.Tx, h rbac.Holder, id string, x limitedAccount, gained string) error {
-	if h.Limited { // the person, the team and the group may be another customer's
+	// The person, the team and the group may be another customer's, or the caller may manage only providers.
+	if h.Limited || rbac.Allow(h)&rbac.Of(rbac.MemberRead, rbac.MemberWrite) == 0 {
 		return errs.BeyondGroups.E(errs.Conflict, "a team would give somebody devices beyond their own groups%s", BeyondGroupsRemedy)
 	}
-	who, what := "an invited person", "the devices of the group "+safetext.Quote(gained)
-	if gained == allDevices {
-		what = "all devices"
-	}
+	who, what := "an invited person", describeGain(gained)
 	if !x.isInvitation {
 		name, err := records.PersonName(ctx, tx, id)
 		if err != nil {

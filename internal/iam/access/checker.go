@@ -42,5 +42,6 @@ type Dependents interface {
 	SetReferences(all resource.References)
 	References() resource.References
 	AddBelongings(handlers ...*Handler)
+	OnOwnerAlert(raise OwnerAlertFunc)
 	WarnOfDependents(ctx context.Context, tx *store.Tx, a iam.Actor, removal resource.Removal) error
 }

@@ -26,6 +26,8 @@ type Guard struct {
 
 	references atomic.Pointer[resource.References]
 	handlers   []*Handler // of belongings; fixed once requests are served
+
+	raiseAlert OwnerAlertFunc // may be nil
 }
 
 // New returns a Guard that works on the store of c.

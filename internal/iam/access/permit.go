@@ -37,7 +37,7 @@ func (r *Guard) Permit(ctx context.Context, a iam.Actor, org auth.OrgID, p rbac.
 	if r.core.Permitted != nil {
 		r.core.Permitted(a, org, p)
 	}
-	if p == rbac.MemberWrite {
+	if p == rbac.MemberWrite || p == rbac.IssuerWrite {
 		ctx = compareExcess(ctx, org, h)
 	}
 	return ctx, h, r.checkScope(ctx, org, h, p, scope)

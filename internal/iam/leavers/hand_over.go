@@ -159,7 +159,11 @@ func (x *removal) renew(ctx context.Context, it *item) error {
 	return x.do(ctx, it, func(ctx context.Context, tx *store.Tx, b access.Belonging, e *iam.Effect) (err error) {
 		it.Token, err = b.Handler.Renew(ctx, tx, b, e)
 		it.Renewed = it.Token.Reveal() != ""
-		if !it.Renewed {
+		switch {
+		case it.Sends:
+			it.Result = Stopped
+			it.advise("it is disabled, and sends nothing; give it another address before you enable it, or delete it")
+		case !it.Renewed:
 			it.Result = Ended
 		}
 		return err

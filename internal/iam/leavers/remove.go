@@ -1,6 +1,7 @@
 package leavers
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -23,7 +24,7 @@ const (
 	End      = "end"
 )
 
-// Keep is the value of Choices.DeviceTokens that lets them go on working.
+// Keep is the value of Choices.DeviceTokens and Choices.Addresses that lets them go on working.
 const Keep = "keep"
 
 // The results in an Outcome.
@@ -31,7 +32,7 @@ const (
 	HandedOver = "handed_over"
 	Kept       = "kept"    // it stays with its owner, who is not the member
 	Ended      = "ended"   // it is deleted
-	Stopped    = "stopped" // it has no owner until somebody takes it over
+	Stopped    = "stopped" // it has no owner until somebody takes it over, or it Sends and is disabled
 )
 
 // A Choice says what becomes of a belonging.
@@ -51,7 +52,10 @@ type Choices struct {
 	// DeviceTokens is End, Keep or "". It is the default for the secrets that are installed in devices. Ending those
 	// may shut a fleet out, so nothing else implies it.
 	DeviceTokens string
-	DryRun       bool
+	// Addresses is End, Keep or "". It is the default for what sends data to an address that the member chose. If it is
+	// "", those end if Default does. A hand-over does not keep them, since the member would still get the data.
+	Addresses string
+	DryRun    bool
 }
 
 // An Outcome is what has become of a belonging.
@@ -77,16 +81,16 @@ func (r *Service) Remove(ctx context.Context, a iam.Actor, org auth.OrgID, perso
 	}
 	ctx = iam.ForOrg(ctx, org)
 	var result Result
-	settle := func(tx *store.Tx, h rbac.Holder, all []access.Belonging) ([]iam.Effect, error) {
+	settle := func(tx *store.Tx, h rbac.Holder, all []access.Belonging) (members.Settled, error) {
 		x := &removal{Service: r, tx: tx, actor: a, holder: h, org: org, person: person, locked: locked}
 		if err := x.plan(ctx, all, c); err != nil {
-			return nil, err
+			return members.Settled{}, err
 		}
 		if err := x.carryOut(ctx); err != nil {
-			return nil, err
+			return members.Settled{}, err
 		}
 		result = x.result(c.DryRun)
-		return x.effects, nil
+		return members.Settled{Effects: x.effects, Decided: x.decided()}, nil
 	}
 	if err := members.Remove(ctx, r.members, a, org, person, c.DryRun, settle); err != nil {
 		return Result{}, err
@@ -120,6 +124,17 @@ type item struct {
 
 func (x *removal) isLeaving() bool { return x.actor.Self() && x.actor.Principal.ID == x.person }
 
+// decided returns the items that the remover has replaced, ended or chosen to keep. The member's own wish to keep one does not count.
+func (x *removal) decided() map[string]bool {
+	isActor := func(it *item) bool { return it.IsKey() && !it.Seen && it.ID == x.actor.Principal.ID }
+	isByMember := x.actor.Principal.ID == x.person || slices.ContainsFunc(x.items, isActor)
+	decided := map[string]bool{}
+	for _, it := range x.items {
+		decided[it.Item()] = it.Renewed || it.Result != Kept || it.choice.KeepToken && !isByMember
+	}
+	return decided
+}
+
 // plan gives each belonging its choice. It changes nothing.
 func (x *removal) plan(ctx context.Context, all []access.Belonging, c Choices) error {
 	visible, err := access.Visible(ctx, x.tx, x.actor, x.holder, x.org, x.person, all)
@@ -148,6 +163,9 @@ func (x *removal) plan(ctx context.Context, all []access.Belonging, c Choices) e
 	}
 	if !slices.Contains([]string{"", End, Keep}, c.DeviceTokens) {
 		return errs.E(errs.Invalid, "device_tokens must be end or keep")
+	}
+	if !slices.Contains([]string{"", End, Keep}, c.Addresses) {
+		return errs.E(errs.Invalid, "addresses must be end or keep")
 	}
 	keys, standings := map[string]*item{}, map[string]records.Standing{}
 	for _, b := range all {
@@ -181,7 +199,7 @@ const namedInRefusal = 10
 // checkSecretsChosen refuses a removal after which the member would know a secret that works, unless that was chosen.
 // Somebody who leaves voluntarily cannot choose for the organisation, and is not held back.
 func (x *removal) checkSecretsChosen() error {
-	var known, inDevices []string
+	var known, inDevices, senders []string
 	hidden := 0
 	for _, it := range x.items {
 		stays := it.choice.Action == HandOver || it.Seen && it.choice.Action != End
@@ -191,6 +209,8 @@ func (x *removal) checkSecretsChosen() error {
 			hidden++
 		case it.InDevices:
 			inDevices = append(inDevices, it.String())
+		case it.Sends:
+			senders = append(senders, it.String())
 		default:
 			known = append(known, it.String())
 		}
@@ -203,6 +223,10 @@ func (x *removal) checkSecretsChosen() error {
 	if len(inDevices) > 0 {
 		missing = append(missing, "the member knows secrets that devices use: "+nameSome(inDevices, namedInRefusal)+
 			". Choose --device-tokens end, which shuts those devices out until they get new ones, or --device-tokens keep")
+	}
+	if len(senders) > 0 {
+		missing = append(missing, "the member chose the address to which these send data: "+nameSome(senders, namedInRefusal)+
+			". Choose --addresses end, which disables them, or --addresses keep")
 	}
 	if hidden > 0 {
 		missing = append(missing, "the member knows secrets that you may not see, and so cannot replace. "+
@@ -221,14 +245,18 @@ func (x *removal) choose(it *item, c Choices) (Choice, error) {
 	switch {
 	case isNamed && choice.Action == HandOver && it.Ends != "":
 		return choice, errs.E(errs.Invalid, "%s cannot be handed over: %s", it, it.Ends)
+	case isNamed && it.Sends && choice.NewToken && choice.Action != End:
+		return choice, errs.E(errs.Invalid, "%s has no token to replace; end it, or keep its address", it)
 	case isNamed:
 		return choice, nil
-	case it.InDevices && c.DeviceTokens == Keep:
+	case it.InDevices && c.DeviceTokens == Keep, it.Sends && c.Addresses == Keep:
 		return Choice{KeepToken: true}, nil
 	case it.Seen && (it.Unsure || it.hidden || x.isLeaving()):
 		return Choice{}, nil
 	case it.InDevices:
 		return Choice{Action: c.DeviceTokens}, nil
+	case it.Sends:
+		return Choice{Action: cmp.Or(c.Addresses, c.Default.Action)}, nil
 	}
 	choice = c.Default
 	if it.parent != nil {
@@ -252,7 +280,7 @@ func (x *removal) choose(it *item, c Choices) (Choice, error) {
 func (x *removal) checkNewOwner(keys map[string]*item) error {
 	receives := func(it *item) bool {
 		if it.Seen {
-			return it.choice.Action == End || it.choice.NewToken
+			return !it.Sends && (it.choice.Action == End || it.choice.NewToken)
 		}
 		return it.choice.Action == HandOver
 	}

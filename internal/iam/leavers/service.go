@@ -3,7 +3,8 @@
 // A belonging that is handed over gains no rights, although its new owner may have more than the member had. An API key is
 // limited to the rights that it could use before. A link, a route or an automation keeps its iam.Reach.
 //
-// No secret that the member knows goes on working unless the remover has chosen that. Without a choice, the removal is refused.
+// No secret that the member knows, and no address that they chose, goes on working unless the remover has chosen that. Without a
+// choice, the removal is refused. A member who leaves cannot choose for the organisation, so its owners get an alert.
 package leavers
 
 import (

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -25,30 +26,30 @@ const (
 // RemoveMember removes a person who owns no API key, and knows no other token, from an organisation. Any member may remove themselves.
 // Everything else that runs on their rights stops permanently.
 func (r *Service) RemoveMember(ctx context.Context, a iam.Actor, org auth.OrgID, person string) error {
-	return Remove(ctx, r, a, org, person, false, func(tx *store.Tx, h rbac.Holder, all []access.Belonging) ([]iam.Effect, error) {
+	return Remove(ctx, r, a, org, person, false, func(tx *store.Tx, h rbac.Holder, all []access.Belonging) (Settled, error) {
 		owned := slices.DeleteFunc(slices.Clone(all), func(b access.Belonging) bool { return b.Seen })
 		seen := all[len(owned):]
 		if slices.ContainsFunc(owned, access.Belonging.IsKey) {
 			names, err := access.NameBelongings(ctx, tx, a, h, org, person, all, namedInRefusal)
 			if err != nil {
-				return nil, err
+				return Settled{}, err
 			}
-			return nil, errs.E(errs.Conflict, "the member owns API keys, which would stop working. They own, or know the token of: %s. "+
+			return Settled{}, errs.E(errs.Conflict, "the member owns API keys, which would stop working. They own, or know the token of: %s. "+
 				"Take all that over and replace the tokens with keepmq member delete %s --hand-over --new-tokens, or end it with --end", names, person)
 		}
 		known := slices.DeleteFunc(slices.Clone(seen), func(b access.Belonging) bool { return b.Unsure })
 		if isLeaving := a.Self() && a.Principal.ID == person; len(known) > 0 && !isLeaving {
 			names, err := access.NameBelongings(ctx, tx, a, h, org, person, known, namedInRefusal)
 			if err != nil {
-				return nil, err
+				return Settled{}, err
 			}
-			return nil, errs.E(errs.Conflict, "the member knows secrets that would go on working: %s. "+
-				"Replace them with keepmq member delete %s --hand-over --new-tokens, or keep them with --hand-over --keep-tokens", names, person)
+			return Settled{}, errs.E(errs.Conflict, "the member knows secrets, or chose addresses, that would go on working: %s. "+
+				"Replace them with keepmq member delete %s --hand-over --new-tokens, end them with --end, or keep them with --hand-over --keep-tokens", names, person)
 		}
 		if err := warnOf(ctx, tx, a, h, org, person, owned, "what ran on their rights has stopped, and does not start again if they return"); err != nil {
-			return nil, err
+			return Settled{}, err
 		}
-		return nil, warnOf(ctx, tx, a, h, org, person, seen, "they may know tokens that still work")
+		return Settled{}, warnOf(ctx, tx, a, h, org, person, seen, "they may know tokens that still work, or get what is sent")
 	})
 }
 
@@ -69,7 +70,14 @@ func warnOf(ctx context.Context, tx *store.Tx, a iam.Actor, h rbac.Holder, org a
 var errDryRun = errs.E(errs.Conflict, "this was a dry run")
 
 // A Settlement deals with the belongings of a member who is being removed, or refuses the removal. h has the rights of the remover.
-type Settlement func(tx *store.Tx, h rbac.Holder, all []access.Belonging) ([]iam.Effect, error)
+type Settlement func(tx *store.Tx, h rbac.Holder, all []access.Belonging) (Settled, error)
+
+// Settled is the result of a Settlement.
+type Settled struct {
+	Effects []iam.Effect
+	// Decided has the belongings, by Belonging.Item, that the remover has replaced, ended or chosen to keep.
+	Decided map[string]bool
+}
 
 // Remove removes a member if the actor may do so. In the same transaction it first calls settle, and then ends
 // all belongings that the member still has. A dry run makes the same checks, and changes nothing.
@@ -119,19 +127,40 @@ func Remove(ctx context.Context, r *Service, a iam.Actor, org auth.OrgID, person
 		if err := KeepOutIfDecided(ctx, tx, a, m, r.core.Now()); err != nil {
 			return nil, err
 		}
-		ended, err := endKeepingOwner(ctx, r.access, tx, e)
+		left, err := unsettled(ctx, r.access, tx, m, all, settled)
+		if err != nil {
+			return nil, err
+		}
+		ended, err := endKeepingOwner(ctx, r.access, tx, e, left)
 		if err != nil {
 			return nil, err
 		}
 		if dryRun {
 			return nil, errDryRun
 		}
-		return append(settled, ended...), nil
+		return append(settled.Effects, ended...), nil
 	})
 	if errors.Is(err, errDryRun) {
 		return nil
 	}
 	return err
+}
+
+// unsettled returns what m still owns after a Settlement, and those of the belongings before it that are Seen and not decided.
+func unsettled(
+	ctx context.Context, guard *access.Guard, tx *store.Tx, m records.Member, before []access.Belonging, settled Settled,
+) ([]access.Belonging, error) {
+	left, err := guard.Belongings(ctx, tx, m.Org, m.Person)
+	if err != nil {
+		return nil, err
+	}
+	left = slices.DeleteFunc(left, func(b access.Belonging) bool { return b.Seen })
+	for _, b := range before {
+		if b.Seen && !settled.Decided[b.Item()] {
+			left = append(left, b)
+		}
+	}
+	return left, nil
 }
 
 // Leave removes a member whose account is being deleted. It checks no permission. It refuses
@@ -149,7 +178,11 @@ func Leave(ctx context.Context, guard *access.Guard, tx *store.Tx, org auth.OrgI
 	if ownsKey != nil && errs.CodeOf(ownsKey) != errs.Conflict {
 		return nil, ownsKey
 	}
-	did, err := endKeepingOwner(ctx, guard, tx, e)
+	belongings, err := guard.Belongings(ctx, tx, org, person)
+	if err != nil {
+		return nil, err
+	}
+	did, err := endKeepingOwner(ctx, guard, tx, e, belongings)
 	if err != nil {
 		return nil, err
 	}
@@ -160,16 +193,12 @@ func Leave(ctx context.Context, guard *access.Guard, tx *store.Tx, org auth.OrgI
 }
 
 // endKeepingOwner is End for a single member, who must not be the last owner.
-func endKeepingOwner(ctx context.Context, guard *access.Guard, tx *store.Tx, removal iam.Effect) (did []iam.Effect, err error) {
+func endKeepingOwner(ctx context.Context, guard *access.Guard, tx *store.Tx, removal iam.Effect, belongings []access.Belonging) (did []iam.Effect, err error) {
 	if err := access.AffectHolders(ctx, tx, removal.Org, &removal); err != nil {
 		return nil, err
 	}
-	belongings, err := guard.Belongings(ctx, tx, removal.Org, removal.Target)
-	if err != nil {
-		return nil, err
-	}
 	err = KeepOwner(ctx, guard, tx, removal.Org, func() error {
-		did, err = End(ctx, tx, removal, belongings)
+		did, err = End(ctx, guard, tx, removal, belongings)
 		return err
 	})
 	return did, err
@@ -177,11 +206,11 @@ func endKeepingOwner(ctx context.Context, guard *access.Guard, tx *store.Tx, rem
 
 // End ends the membership of the person removal.Target in removal.Org, and all that they own there, so that nothing starts
 // again if they return. Their links and invitations are deleted. Their API keys, routes and automations are stopped until
-// somebody takes them over.
+// somebody takes them over. The belongings that are only Seen go on working, so the owners get an alert that names them.
 //
 // The caller checks the permission and that an owner is left, and calls access.AffectHolders. End returns the effects to
 // record, of which removal is the last.
-func End(ctx context.Context, tx *store.Tx, removal iam.Effect, belongings []access.Belonging) ([]iam.Effect, error) {
+func End(ctx context.Context, guard *access.Guard, tx *store.Tx, removal iam.Effect, belongings []access.Belonging) ([]iam.Effect, error) {
 	org, person := removal.Org, removal.Target
 	owned := slices.DeleteFunc(slices.Clone(belongings), func(b access.Belonging) bool { return b.Seen })
 	if len(owned) > 0 {
@@ -203,6 +232,9 @@ func End(ctx context.Context, tx *store.Tx, removal iam.Effect, belongings []acc
 	if _, err := tx.ExecContext(ctx, `DELETE FROM member WHERE org = $1 AND person = $2`, org, person); err != nil {
 		return nil, fmt.Errorf("delete member: %w", err)
 	}
+	if err := guard.AlertOfLeaver(ctx, tx, org, person, belongings); err != nil {
+		return nil, err
+	}
 	return append(did, removal), nil
 }
 
@@ -213,4 +245,39 @@ func Removal(org auth.OrgID, people ...string) resource.Removal {
 		removal.Label = "members"
 	}
 	return removal
+}
+
+// ExpiredBetween returns an alert for each membership that has expired or lapsed after from and up to to, and whose member
+// knows secrets or chose addresses that still work. It is for the server's own work, and checks no permission.
+func (r *Service) ExpiredBetween(ctx context.Context, from, to time.Time) ([]access.OwnerAlert, error) {
+	const q = `SELECT org, person FROM member WHERE expires_at > $1 AND expires_at <= $2 ORDER BY org, person`
+	fields := func(p *auth.Principal) []any { return []any{&p.Org, &p.ID} }
+	expired, err := store.Collect(store.ForAll(ctx), r.core, fields, q, from.UnixMicro(), to.UnixMicro())
+	if err != nil {
+		return nil, fmt.Errorf("list expired memberships: %w", err)
+	}
+	people := map[auth.OrgID][]string{}
+	for _, p := range expired {
+		people[p.Org] = append(people[p.Org], p.ID)
+	}
+	var alerts []access.OwnerAlert
+	for org, ids := range people {
+		ctx := iam.ForOrg(ctx, org)
+		belongings, err := store.Read(ctx, r.core, func(tx *store.Tx) (map[string][]access.Belonging, error) {
+			return r.access.BelongingsOf(ctx, tx, org, ids...)
+		})
+		if err != nil {
+			return nil, err
+		}
+		for _, person := range ids {
+			names := access.NameLeftBehind(belongings[person])
+			if names == "" {
+				continue
+			}
+			summary := fmt.Sprintf("A membership has expired or lapsed, but the secrets that its member knows and the addresses that they chose "+
+				"still work: %s. If they have left, decide about these with: keepmq member delete %s", names, person)
+			alerts = append(alerts, access.OwnerAlert{Org: org, Rule: access.RuleLeft, Person: person, Summary: summary, Repeats: true})
+		}
+	}
+	return alerts, nil
 }

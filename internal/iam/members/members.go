@@ -74,6 +74,18 @@ func (r *Service) noteLocks(ctx context.Context, all []records.Member) (err erro
 	return nil
 }
 
+// describe sets the fields that only the view of a single member has.
+func describe(ctx context.Context, tx *store.Tx, m *records.Member) (err error) {
+	m.Excess, err = access.DescribeExcess(ctx, tx, *m)
+	if err != nil {
+		return err
+	}
+	const q = `SELECT v.name FROM sign_in_subject s JOIN sign_in_provider v ON v.uid = s.provider
+		WHERE s.org = $1 AND s.person = $2 AND s.provider <> $3 ORDER BY v.name`
+	m.Joined, err = store.Column[string](ctx, tx, q, m.Org, m.Person, m.Provider)
+	return errs.While("list joined providers", err)
+}
+
 // Member returns one member. Everybody may see themselves.
 func (r *Service) Member(ctx context.Context, a iam.Actor, org auth.OrgID, person string) (records.Member, error) {
 	ctx, side, err := r.mayMember(ctx, a, org, person, rbac.MemberRead)
@@ -88,7 +100,7 @@ func (r *Service) Member(ctx context.Context, a iam.Actor, org auth.OrgID, perso
 		if err != nil {
 			return m, err
 		}
-		m.Excess, err = access.DescribeExcess(ctx, tx, m)
+		err = describe(ctx, tx, &m)
 		return m, err
 	})
 	if err != nil {
@@ -253,7 +265,7 @@ func (r *Service) SetMember(ctx context.Context, a iam.Actor, org auth.OrgID, pe
 		if err := records.ReplaceGroupsOf(ctx, tx, changed.Principal(), changed.Groups); err != nil {
 			return e, err
 		}
-		if changed.Excess, err = access.DescribeExcess(ctx, tx, changed); err != nil {
+		if err := describe(ctx, tx, &changed); err != nil {
 			return e, err
 		}
 		if IsRestricted(changed) {

@@ -27,13 +27,28 @@ const (
 
 // OwnershipOf returns how safely org is owned.
 func OwnershipOf(ctx context.Context, guard *access.Guard, tx *store.Tx, org auth.OrgID) (Ownership, error) {
+	return ownershipWithout(ctx, guard, tx, org, "")
+}
+
+// IsNeededOwner reports whether org would be less safely owned without a person, so that KeepOwner would refuse to suspend them.
+func IsNeededOwner(ctx context.Context, guard *access.Guard, tx *store.Tx, org auth.OrgID, person string) (bool, error) {
+	with, err := OwnershipOf(ctx, guard, tx, org)
+	if err != nil {
+		return false, err
+	}
+	without, err := ownershipWithout(ctx, guard, tx, org, person)
+	return without < with, err
+}
+
+func ownershipWithout(ctx context.Context, guard *access.Guard, tx *store.Tx, org auth.OrgID, person string) (Ownership, error) {
 	type owner struct {
 		person     string
 		isProvided bool
 	}
 	const q = `SELECT m.person, m.provider <> '' FROM member m JOIN person p ON p.id = m.person
-		WHERE m.org = $1 AND m.role IN ('owner', 'PD_ADMIN_USER') AND NOT m.limited AND NOT m.disabled AND m.expires_at = 0 AND NOT p.disabled`
-	owners, err := store.Collect(ctx, tx, func(o *owner) []any { return []any{&o.person, &o.isProvided} }, q, org)
+		WHERE m.org = $1 AND m.role IN ('owner', 'PD_ADMIN_USER') AND NOT m.limited AND NOT m.disabled AND m.expires_at = 0 AND NOT p.disabled
+			AND m.person <> $2`
+	owners, err := store.Collect(ctx, tx, func(o *owner) []any { return []any{&o.person, &o.isProvided} }, q, org, person)
 	if err != nil {
 		return NoOwner, fmt.Errorf("list owners: %w", err)
 	}

@@ -72,16 +72,19 @@ func (r *Service) Managed(ctx context.Context, a iam.Actor, who string) (records
 		return p, failed
 	}
 	if len(ids) == 0 {
-		return p, err
+		return p, errs.E(errs.NotFound, "%s; for somebody from single sign-on who was removed, keepmq member removed shows the id, "+
+			"and the server's administrator can export or delete the account", errs.Message(err))
 	}
 	// Anybody can claim an address, so the caller must choose.
 	return p, errs.E(errs.NotFound, "these accounts have the address %q, but have not confirmed it: %s; check whose they are, and give an id instead",
 		who, strings.Join(ids, ", "))
 }
 
-// managedClaimants returns the ids of the actor's managed accounts that have no address, but were invited at email or have yet to confirm it.
+// managedClaimants returns the ids of the actor's managed accounts that have no address, but were invited at email, have yet to
+// confirm it, or had it from a sign-in provider.
 func (r *Service) managedClaimants(ctx context.Context, a iam.Actor, email string) ([]string, error) {
-	const q = `SELECT id FROM person WHERE email = '' AND (pending_hash = $1 OR id IN (SELECT person FROM member WHERE invited_hash = $2))
+	const q = `SELECT id FROM person WHERE email = '' AND (pending_hash = $1 OR id IN (SELECT person FROM member WHERE invited_hash = $2)
+			OR id IN (SELECT person FROM removed_member WHERE hash = $2))
 		ORDER BY id LIMIT 100`
 	all := store.ForAll(ctx)
 	ids, err := store.Read(all, r.core, func(tx *store.Tx) ([]string, error) {

@@ -294,9 +294,11 @@ func (r *Service) enterInvited(ctx context.Context, tx *store.Tx, i Invitation, 
 		return m, err
 	}
 	var changed records.Member
-	err = members.KeepOwner(ctx, r.access, tx, m.Org, func() (err error) {
-		changed, err = members.ApplyInvitation(ctx, tx, old, m)
-		return err
+	err = members.KeepOwner(ctx, r.access, tx, m.Org, func() error {
+		return r.access.AlertOfExcess(ctx, tx, old, func() (err error) {
+			changed, err = members.ApplyInvitation(ctx, tx, old, m)
+			return err
+		})
 	})
 	if err != nil {
 		return m, err

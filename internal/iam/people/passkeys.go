@@ -143,8 +143,9 @@ func (r *Service) SignInPasskey(ctx context.Context, k Passkey, record string, c
 			return e, err
 		}
 		if cloned {
-			e.Action, e.Detail["refused"] = "signin.refused", "the passkey's counter went backwards: it may have been cloned"
-			return e, nil
+			const reason = "the passkey's counter went backwards: it may have been cloned"
+			e.Action, e.Detail["refused"] = "signin.refused", reason
+			return e, r.recordRefusal(ctx, tx, a, FactorPasskey, reason)
 		}
 		if err := refuseProviderOnly(ctx, tx, k.Person); err != nil {
 			return e, err

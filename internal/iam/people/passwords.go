@@ -104,7 +104,7 @@ func (r *Service) LogIn(ctx context.Context, l Login, address, userAgent string)
 		token, a, err = r.logInPending(ctx, email, l, address, userAgent)
 	}
 	if errors.Is(err, errBadLogin) || errors.Is(err, errBadLoginFactor) {
-		return secret.String{}, iam.Actor{}, r.refuseSignIn(ctx, address, err)
+		return secret.String{}, iam.Actor{}, r.refuseGuess(ctx, email, address, err)
 	}
 	r.tries.back(r.core.Now(), tries...)
 	return token, a, err

@@ -161,6 +161,15 @@ var errBadCode = errs.E(errs.Unauthenticated, "the code is wrong, was used or is
 // refuseSignIn puts a refused sign-in on the audit record. A flood of guesses
 // must not fill it: what is over the budget is counted in the next record.
 func (r *Service) refuseSignIn(ctx context.Context, address string, refusal error) error {
+	return r.refuseGuess(ctx, "", address, refusal)
+}
+
+// refusalTime is the least time that the records of a refused password take. An address with an account gets more records
+// than one without, and the time of the answer must not show that.
+const refusalTime = 50 * time.Millisecond
+
+// refuseGuess is refuseSignIn for a guess at the account with an e-mail address, whose organisations get a record too. email may be "".
+func (r *Service) refuseGuess(ctx context.Context, email, address string, refusal error) error {
 	guesses := []error{errBadCode, errBadInvitation, errBadLogin, errBadLoginFactor, errBadReset}
 	if !slices.ContainsFunc(guesses, func(guess error) bool { return errors.Is(refusal, guess) }) {
 		return refusal
@@ -171,11 +180,41 @@ func (r *Service) refuseSignIn(ctx context.Context, address string, refusal erro
 		return refusal
 	}
 	a := iam.Actor{Principal: auth.Principal{Kind: auth.System, ID: "sign-in"}, Address: address}
-	err := r.core.Change(store.ForAll(ctx), a, func(*store.Tx) (iam.Effect, error) {
-		return iam.Effect{Action: "signin.refuse", Target: "sign-in", Detail: map[string]any{"unrecorded": unrecorded}}, nil
+	start := time.Now()
+	err := r.core.Change(store.ForAll(ctx), a, func(tx *store.Tx) (iam.Effect, error) {
+		e := iam.Effect{Action: "signin.refuse", Target: "sign-in", Detail: map[string]any{"unrecorded": unrecorded}}
+		if email == "" {
+			return e, nil
+		}
+		return e, r.recordWrongPassword(ctx, tx, email, address)
 	})
 	if err != nil {
 		return err
 	}
+	if email != "" {
+		time.Sleep(refusalTime - time.Since(start))
+	}
 	return refusal
+}
+
+// recordWrongPassword calls recordRefusal for each account that signs in with an e-mail address.
+func (r *Service) recordWrongPassword(ctx context.Context, tx *store.Tx, email, address string) error {
+	logins, err := readPendingLogins(ctx, tx, email)
+	if err != nil {
+		return err
+	}
+	holder, found, err := records.PersonByEmail(ctx, tx, email)
+	if err != nil {
+		return err
+	}
+	if found {
+		logins = append(logins, knownLogin{person: holder})
+	}
+	for _, k := range logins {
+		a := iam.Actor{Principal: auth.Principal{Kind: auth.Person, ID: k.person.ID}, Admin: k.person.Admin, Address: address}
+		if err := r.recordRefusal(ctx, tx, a, "password", "the password or the code is wrong"); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -95,7 +95,7 @@ func (r *Service) provide(ctx context.Context, tx *store.Tx, p SignInProvider, p
 	if m.Role != roleBefore {
 		e.Detail["role"], e.Detail["role_before"] = m.Role, roleBefore
 	}
-	if m.Terms.ProviderLimit != limitBefore {
+	if m.Terms.ProviderLimit != limitBefore || roleBefore == "" && m.Limited {
 		e.Detail["groups"], e.Detail["limited"] = strings.Join(m.Groups, " "), m.Limited
 	}
 	// Other accounts may depend on these rights, and the end of the rights has moved in any case.
@@ -139,7 +139,43 @@ func (r *Service) admit(
 	}
 	now := r.core.Now()
 	m = records.Member{Org: p.Org, Person: person.ID, Name: person.Name, Role: p.roleOf(x.Groups), Created: now, Expires: now, Provider: p.uid, Provided: true}
-	return m, nil, members.Insert(ctx, tx, m)
+	if err := members.Insert(ctx, tx, m); err != nil {
+		return m, nil, err
+	}
+	err = r.limitToInvitations(ctx, tx, &m, x.Email, e)
+	return m, nil, err
+}
+
+// limitToInvitations gives a newcomer no more devices than any open invitation to their address gives. The address need not be
+// verified, since it only takes rights away. The limit counts as an administrator's, so it outlasts later sign-ins.
+//
+// A customer can invite any address, and manages the members of their own groups. So an invitation from somebody who is
+// limited to groups gives no device until it is accepted.
+func (r *Service) limitToInvitations(ctx context.Context, tx *store.Tx, m *records.Member, email string, e *iam.Effect) error {
+	const q = `SELECT ` + invitationColumns + ` FROM invitation WHERE org = $1 AND limited AND expires_at > $2 ORDER BY id`
+	open, err := sealed.List(ctx, tx, (*Invitation).ScanRow, q, m.Org, r.core.Now().UnixMicro())
+	if err != nil {
+		return fmt.Errorf("list invitations: %w", err)
+	}
+	for _, i := range open {
+		if !strings.EqualFold(i.Email, email) {
+			continue
+		}
+		inviter, err := records.ReadStanding(ctx, tx, i.Org, i.owner(), r.core.Now())
+		if err != nil {
+			return err
+		}
+		groups := i.Groups
+		if isCustomer, _ := inviter.Rights.Reach(rbac.MemberWrite); isCustomer {
+			groups = nil
+		}
+		if m.Limited {
+			groups = slices.DeleteFunc(groups, func(group string) bool { return !slices.Contains(m.Groups, group) })
+		}
+		m.Limited, m.Groups, m.Terms.OwnLimit = true, groups, true
+		e.Detail["limited_by_invitation"] = i.ID
+	}
+	return nil
 }
 
 // checkNewcomer says why x may not get a new membership: they have no role, it would undo an administrator's decision,
@@ -220,7 +256,7 @@ func (r *Service) renew(ctx context.Context, tx *store.Tx, p SignInProvider, m *
 	*m = members.OnProviderLimit(*m, p.devicesOf(groups))
 	m.Role, m.Terms.ProviderUntil = role, until
 	m.Expires = m.Terms.Expires()
-	return nil, members.Update(ctx, tx, *m)
+	return nil, r.access.AlertOfExcess(ctx, tx, *m, func() error { return members.Update(ctx, tx, *m) })
 }
 
 // isLastOwner reports whether m is an owner without an end date, and all such owners of the organisation come

@@ -212,7 +212,7 @@ func (r *Service) removeProvided(ctx context.Context, tx *store.Tx, org auth.Org
 			}
 		}
 		removal := iam.Effect{Org: m.Org, Action: "member.remove", Target: m.Person, Detail: map[string]any{"provider_deleted": true}}
-		ended, err := members.End(ctx, tx, removal, belongings[m.Person])
+		ended, err := members.End(ctx, r.access, tx, removal, belongings[m.Person])
 		if err != nil {
 			return nil, err
 		}

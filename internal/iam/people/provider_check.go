@@ -16,6 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/oidc"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -258,7 +259,7 @@ func (r *Service) followVerdict(ctx context.Context, tx *store.Tx, p SignInProvi
 		return nil, err
 	}
 	if m.Provider != p.uid {
-		return endJoinedSessions(ctx, tx, p, m, v)
+		return r.followForJoined(ctx, tx, p, m, v)
 	}
 	before := m.Detail()
 	refused := error(oidc.ErrRefused)
@@ -288,11 +289,62 @@ func (r *Service) followVerdict(ctx context.Context, tx *store.Tx, p SignInProvi
 	return []iam.Effect{e}, err
 }
 
-// endJoinedSessions is followVerdict for a member whose rights do not come from p. They can only lose p's sessions.
-func endJoinedSessions(ctx context.Context, tx *store.Tx, p SignInProvider, m records.Member, v verdict) ([]iam.Effect, error) {
+// followForJoined is followVerdict for a member whose rights do not come from p. They have other ways to sign in, so the end
+// of p's sessions does not shut them out. A refusal suspends them, unless whyNotSuspended objects. The owners get an alert in any case.
+func (r *Service) followForJoined(ctx context.Context, tx *store.Tx, p SignInProvider, m records.Member, v verdict) ([]iam.Effect, error) {
 	if !v.isRefused && p.roleOf(v.groups) != "" {
 		return nil, nil
 	}
+	did, err := endProviderSessions(ctx, tx, p, m)
+	if err != nil || m.Disabled {
+		return did, err
+	}
+	doubt, err := r.whyNotSuspended(ctx, tx, p, m, v)
+	if err != nil {
+		return nil, err
+	}
+	alert := access.OwnerAlert{Org: m.Org, Rule: access.RuleRefused, Person: m.Person, Repeats: !v.isRefused}
+	alert.Summary = fmt.Sprintf("The sign-in provider %q no longer lets a member in. ", p.Name)
+	if doubt != "" {
+		alert.Summary += fmt.Sprintf("They keep their access by other ways, because %s. If they have left, run: keepmq member delete %s", doubt, m.Person)
+		return did, r.access.AlertOwners(ctx, tx, alert)
+	}
+	before := m.Detail()
+	m.Disabled = true
+	if err := records.UpdateMember(ctx, tx, m); err != nil {
+		return nil, err
+	}
+	e := iam.Effect{Org: m.Org, Action: "member.update", Target: m.Person, Detail: m.Detail(), Affected: []auth.Principal{m.Principal()}}
+	e.Detail["before"], e.Detail["by"], e.Detail["refused"] = before, "provider "+p.Name, errs.Message(oidc.ErrRefused)
+	if err := access.AffectHolders(ctx, tx, m.Org, &e); err != nil {
+		return nil, err
+	}
+	alert.Summary += fmt.Sprintf("They are suspended. If they have left, run keepmq member delete %s; otherwise run keepmq member enable %[1]s", m.Person)
+	return append(did, e), r.access.AlertOwners(ctx, tx, alert)
+}
+
+// whyNotSuspended returns why a joined member whom p no longer lets in keeps their access, or "".
+func (r *Service) whyNotSuspended(ctx context.Context, tx *store.Tx, p SignInProvider, m records.Member, v verdict) (string, error) {
+	if !v.isRefused {
+		return "they have only lost their group there, and their role does not come from it", nil
+	}
+	const q = `SELECT EXISTS (SELECT 1 FROM sign_in_subject s JOIN sign_in_provider v ON v.uid = s.provider
+		WHERE s.org = $1 AND s.person = $2 AND s.provider <> $3 AND s.refresh_token IS NOT NULL AND NOT v.disabled)`
+	hasAnother, err := store.Value[bool](ctx, tx, q, m.Org, m.Person, p.uid)
+	if err != nil {
+		return "", fmt.Errorf("look for another provider: %w", err)
+	}
+	if hasAnother || m.Provided {
+		return "they may have moved to another provider", nil
+	}
+	isNeeded, err := members.IsNeededOwner(ctx, r.access, tx, m.Org, m.Person)
+	if err != nil || !isNeeded {
+		return "", err
+	}
+	return "the organisation would have no owner without them; make another member an owner first", nil
+}
+
+func endProviderSessions(ctx context.Context, tx *store.Tx, p SignInProvider, m records.Member) ([]iam.Effect, error) {
 	ended, err := store.Affected(ctx, tx, `DELETE FROM person_session WHERE person = $1 AND provider = $2`, m.Person, p.uid)
 	if err != nil || ended == 0 {
 		return nil, errs.While("end sessions", err)

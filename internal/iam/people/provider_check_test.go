@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/oidc"
 	"github.com/keepmq/keepmq/internal/iam/oidc/oidctest"
@@ -205,15 +206,17 @@ func TestTokensOfAnotherClientAreNotUsed(t *testing.T) {
 	require.Value(f.Verifier.ApplicationActor(t.Context(), ann.key, ann.token, ""))
 }
 
-func TestRefusalEndsOnlyTheProvidersSessionsOfAJoinedMember(t *testing.T) {
+func TestRefusalSuspendsAJoinedMember(t *testing.T) {
 	f := newChecked(t)
+	wantAlert := f.watchAlerts()
 	own := f.withPassword("ann@example.com", rbac.Manager)
 	session, _, err := f.People.JoinExternal(t.Context(), f.provider, f.identity("ann", "engineers"), loginOf("ann@example.com"), "", "")
 	require.OK(t, err)
 	f.there.Change("ann", nil)
 	f.check("")
 	iamtest.WantCode(t, iamtest.Second(f.People.Session(t.Context(), session, "")), errs.Unauthenticated)
-	if !f.manages(own) {
-		t.Error("her invitation no longer holds")
+	if f.manages(own) || !f.member(own).Disabled {
+		t.Error("her password still opens the organisation")
 	}
+	wantAlert(access.RuleRefused, "keepmq member enable")
 }

@@ -38,6 +38,8 @@ type Loss struct {
 	Things string // names the API keys, links, routes and automations that run on their rights
 	// KnownTokens names the API keys that go on working, and whose tokens they were shown. It is for those who are removed.
 	KnownTokens string
+	Addresses   string // the same for what sends data to an address that they chose
+	Excess      string // what teams give them beyond the groups that they keep
 
 	providerRole string          // the one that their groups stand for afterwards, with LosesRole
 	narrowed     *records.Member // they afterwards, if they lose groups of devices
@@ -65,6 +67,9 @@ func (l Loss) String() string {
 	if l.narrowed != nil {
 		text += ", only for the groups [" + strings.Join(l.narrowed.Groups, " ") + "]"
 	}
+	if l.Excess != "" {
+		text += ", but still reaches " + l.Excess
+	}
 	text = l.Member.Name + " " + text
 	switch {
 	case l.Things == "":
@@ -75,6 +80,9 @@ func (l Loss) String() string {
 	}
 	if l.KnownTokens != "" {
 		text += "; replace the tokens that they know: " + l.KnownTokens
+	}
+	if l.Addresses != "" {
+		text += "; check the addresses that they chose: " + l.Addresses
 	}
 	return text
 }
@@ -349,9 +357,11 @@ func (r *Service) describe(ctx context.Context, tx *store.Tx, a iam.Actor, h rba
 		if !isRemoved && !hasAccess || loss.Kind == LosesRole && loss.Role == m.Role && loss.narrowed == nil {
 			continue
 		}
-		var running, seen []access.Belonging
+		var running, seen, senders []access.Belonging
 		for _, b := range belongings[m.Person] {
 			switch {
+			case b.Sends && isRemoved:
+				senders = append(senders, b)
 			case b.Seen && !b.Unsure && isRemoved:
 				seen = append(seen, b)
 			case !b.Seen && b.Handler.Lasting && !b.Idle && loss.Kind != LosesSessions:
@@ -364,7 +374,20 @@ func (r *Service) describe(ctx context.Context, tx *store.Tx, a iam.Actor, h rba
 		if loss.KnownTokens, err = access.NameBelongings(ctx, tx, a, h, org, m.Person, seen, maxNamedBelongings); err != nil {
 			return nil, err
 		}
+		if loss.Addresses, err = access.NameBelongings(ctx, tx, a, h, org, m.Person, senders, maxNamedBelongings); err != nil {
+			return nil, err
+		}
+		if loss.narrowed != nil {
+			excess, err := access.DescribeExcess(ctx, tx, *loss.narrowed)
+			if err != nil {
+				return nil, err
+			}
+			loss.Excess = strings.Join(excess, " and ")
+		}
 		if !rbac.AllowForAll(h).Has(rbac.MemberRead) {
+			if loss.Excess != "" {
+				loss.Excess = "more through a team"
+			}
 			loss.Member = records.Member{Name: "A member", Role: m.Role, Disabled: m.Disabled, Limited: m.Limited, Terms: m.Terms}
 		}
 		shown = append(shown, loss)

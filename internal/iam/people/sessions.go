@@ -91,21 +91,15 @@ func InsertSession(ctx context.Context, r *Service, tx *store.Tx, a iam.Actor, n
 	return s.ID, r.recordSignIn(ctx, tx, a, s.ID, n)
 }
 
-// recordSignIn adds a sign-in to the audit log of each organisation that its session opens, as a member or with support access.
-// That includes one which still asks for a second factor, because the session can prove that without another sign-in.
+// recordSignIn adds a sign-in to the audit log of each organisation that its session opens.
 func (r *Service) recordSignIn(ctx context.Context, tx *store.Tx, a iam.Actor, session string, n NewSession) error {
-	const q = `SELECT org FROM member WHERE person = $1 UNION SELECT org FROM support_access WHERE person = $1 ORDER BY org`
-	orgs, err := store.Column[auth.OrgID](ctx, tx, q, a.Principal.ID)
+	orgs, err := r.orgsOpenedBy(ctx, tx, a)
 	if err != nil {
-		return fmt.Errorf("list organisations: %w", err)
+		return err
 	}
 	detail := map[string]any{"purpose": n.Purpose, "by": n.By, "session": session, "second_factor": a.Verified}
 	for _, org := range orgs {
-		m, err := r.access.Membership(ctx, tx, org, a.Principal.ID)
-		if err != nil {
-			return err
-		}
-		if org == n.RecordedIn || !access.ComesFrom(a, org, m).Holds {
+		if org == n.RecordedIn {
 			continue
 		}
 		if err := a.Record(ctx, tx, org, "signin", a.Principal.ID, detail); err != nil {
@@ -113,6 +107,43 @@ func (r *Service) recordSignIn(ctx context.Context, tx *store.Tx, a iam.Actor, s
 		}
 	}
 	return nil
+}
+
+// recordRefusal adds a refused sign-in as a to the audit logs that would have had its success. Nobody has proved to be a,
+// so the record has that person as its target, and not as its actor.
+func (r *Service) recordRefusal(ctx context.Context, tx *store.Tx, a iam.Actor, by, reason string) error {
+	orgs, err := r.orgsOpenedBy(ctx, tx, a)
+	if err != nil {
+		return err
+	}
+	stranger := iam.Actor{Principal: checker.Principal, Address: a.Address}
+	for _, org := range orgs {
+		if err := stranger.Record(ctx, tx, org, "signin.refused", a.Principal.ID, map[string]any{"by": by, "refused": reason}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// orgsOpenedBy returns the organisations that a session of a opens, as a member or with support access. That includes one
+// which still asks for a second factor, because the session can prove that without another sign-in.
+func (r *Service) orgsOpenedBy(ctx context.Context, tx *store.Tx, a iam.Actor) ([]auth.OrgID, error) {
+	const q = `SELECT org FROM member WHERE person = $1 UNION SELECT org FROM support_access WHERE person = $1 ORDER BY org`
+	orgs, err := store.Column[auth.OrgID](ctx, tx, q, a.Principal.ID)
+	if err != nil {
+		return nil, fmt.Errorf("list organisations: %w", err)
+	}
+	var opened []auth.OrgID
+	for _, org := range orgs {
+		m, err := r.access.Membership(ctx, tx, org, a.Principal.ID)
+		if err != nil {
+			return nil, err
+		}
+		if access.ComesFrom(a, org, m).Holds {
+			opened = append(opened, org)
+		}
+	}
+	return opened, nil
 }
 
 // tellSignedIn has it told, once tx is committed, that s began.

@@ -35,6 +35,7 @@ type Member struct {
 	AccountDisabled  bool     // by an administrator of the server
 	Locked           bool     // only set where a member is shown to somebody
 	Excess           []string // what teams give them beyond their groups, in words; only set where one member is shown
+	Joined           []string // the sign-in providers that they use and do not come from; only set where one member is shown
 	UnconfirmedEmail string   // without an Email: the address at which they were invited, or else the one that they sign in with
 
 	InvitedEmail string `json:"-"` // of who was invited

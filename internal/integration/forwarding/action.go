@@ -65,10 +65,11 @@ type Trigger struct {
 	Variables map[string]string `json:"variableMappings"` // expressions on $event, which is what the rule tells, and on $state
 }
 
-func (a *Action) reset()         { *a = Action{} }
-func (a *Action) kind() string   { return anAction }
-func (a *Action) parent() string { return "" }
-func (a *Action) secrets() any   { return &a.Request }
+func (a *Action) reset()          { *a = Action{} }
+func (a *Action) kind() string    { return anAction }
+func (a *Action) parent() string  { return "" }
+func (a *Action) address() string { return a.Request.URL }
+func (a *Action) secrets() any    { return &a.Request }
 func (a *Action) enabled() bool {
 	return a.Enabled && slices.ContainsFunc(a.Triggers, func(t Trigger) bool { return t.Enabled })
 }

@@ -57,6 +57,7 @@ func (r *Remote) reset()                 { *r = Remote{} }
 func (r *Remote) kind() string           { return aService }
 func (r *Remote) parent() string         { return "" }
 func (r *Remote) enabled() bool          { return false }
+func (r *Remote) address() string        { return r.Credentials.URL }
 func (r *Remote) secrets() any           { return &r.Credentials }
 func (r *Remote) detail() map[string]any { return map[string]any{"name": r.Name, "host": r.Host()} }
 
@@ -123,10 +124,11 @@ type Rule struct {
 	Columns map[string]string `json:"columnMappings,omitempty"` // for Postgres: an expression on $event for each column
 }
 
-func (c *Connector) reset()         { *c = Connector{} }
-func (c *Connector) kind() string   { return aConnector }
-func (c *Connector) parent() string { return c.Service }
-func (c *Connector) secrets() any   { return new(struct{}) }
+func (c *Connector) reset()          { *c = Connector{} }
+func (c *Connector) kind() string    { return aConnector }
+func (c *Connector) parent() string  { return c.Service }
+func (c *Connector) address() string { return c.Service }
+func (c *Connector) secrets() any    { return new(struct{}) }
 func (c *Connector) enabled() bool {
 	return c.Enabled && slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.Enabled })
 }

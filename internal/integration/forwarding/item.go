@@ -9,12 +9,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
@@ -74,6 +76,7 @@ type record interface {
 	enabled() bool          // it is to receive messages
 	secrets() any           // a pointer to what is sealed
 	check(*Service) error   // refuses what cannot be
+	address() string        // where it sends data: a URL, or the id of a service
 	detail() map[string]any // for the audit record
 }
 
@@ -82,7 +85,8 @@ type work struct {
 	*store.Tx
 	org     auth.OrgID
 	sealer  *keyring.Sealer
-	anySize bool // a record at the limit grows by a few bytes when containment disables it
+	anySize bool           // a record at the limit grows by a few bytes when containment disables it
+	detail  map[string]any // more fields for the audit record of a change
 }
 
 // newID returns an id that comes after those before. It has 24 hexadecimal digits, as
@@ -113,10 +117,12 @@ func (s *Service) change(ctx context.Context, a iam.Actor, org auth.OrgID, actio
 		return outage.Wrap(err)
 	}
 	err = s.DB.Update(ctx, func(tx *store.Tx) error {
-		if err := fn(ctx, work{Tx: tx, org: org, sealer: sealer}); err != nil {
+		detail := map[string]any{}
+		if err := fn(ctx, work{Tx: tx, org: org, sealer: sealer, detail: detail}); err != nil {
 			return err
 		}
-		return a.Record(ctx, tx, org, r.kind()+"."+action, r.item().ID, r.detail())
+		maps.Copy(detail, r.detail())
+		return a.Record(ctx, tx, org, r.kind()+"."+action, r.item().ID, detail)
 	})
 	if err == nil {
 		s.Runner.Sync(ctx)
@@ -209,10 +215,11 @@ func (s *Service) update(ctx context.Context, a iam.Actor, org auth.OrgID, id st
 		if err := read(ctx, tx, id, r); err != nil {
 			return err
 		}
-		before := *r.item()
+		before, address := *r.item(), r.address()
 		if err := change(); err != nil {
 			return err
 		}
+		tx.detail[access.Readdressed] = r.address() != address
 		i := r.item()
 		i.ID, i.Created, i.CreatedBy = before.ID, before.Created, before.CreatedBy
 		i.by(a, s.now())

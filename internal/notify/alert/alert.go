@@ -171,6 +171,9 @@ func (s *Service) RaiseIn(ctx context.Context, tx *store.Tx, a Alert) error {
 	if a.Rule == "route.changed" || a.Rule == RuleDropped { // they list several commands
 		most = maxUpdate
 	}
+	if a.Rule == access.RuleLeft || a.Rule == access.RuleBeyond || a.Rule == access.RuleRefused { // they end in their remedy
+		most = maxUpdate
+	}
 	if slices.Contains(troubleRules, a.Rule) { // it may name several parts and periods
 		most = maxUpdate
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/chat"
@@ -159,7 +160,9 @@ func (s *Service) update(ctx context.Context, a iam.Actor, org auth.OrgID, find 
 		if err := s.followRename(ctx, tx, a, old, c.Name); err != nil {
 			return err
 		}
-		return a.Record(ctx, tx, org, "contact.update", c.ID, c.auditDetail())
+		detail := c.auditDetail()
+		detail[access.Readdressed] = c.isReaddressed(old)
+		return a.Record(ctx, tx, org, "contact.update", c.ID, detail)
 	})
 	return c, err
 }

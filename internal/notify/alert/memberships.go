@@ -25,6 +25,9 @@ const (
 	withoutMemberRule = "contact.stopped"
 	everyContact      = 2 * time.Minute
 
+	// expiredAtStart is how far back a server that starts looks for memberships that have expired.
+	expiredAtStart = 7 * day
+
 	everyMembership = 30 * time.Second
 	// signInQuiet is the least time between two warnings about one member of single sign-on.
 	// With a provider whose memberships last a day, there would otherwise be one each night.
@@ -34,11 +37,12 @@ const (
 // WatchMemberships raises an alert before a membership ends on which API keys, links, routes or automations run,
 // and another when they have stopped. It also raises one while a member's contact gets nothing. It returns when ctx ends.
 func (s *Service) WatchMemberships(ctx context.Context) {
-	var contacts sync.WaitGroup
-	defer contacts.Wait()
-	contacts.Go(func() {
+	var others sync.WaitGroup
+	defer others.Wait()
+	others.Go(func() {
 		background.Run(ctx, s.Log, background.Job{Do: s.checkMemberContacts, Every: everyContact, Failure: "cannot check the contacts of members; retrying"})
 	})
+	others.Go(func() { s.watchExpired(ctx) })
 	background.Run(ctx, s.Log, background.Job{Do: s.checkMemberships, Every: everyMembership, Failure: "cannot check for memberships that end; retrying"})
 }
 
@@ -166,4 +170,47 @@ func (s *Service) RaiseNarrowed(ctx context.Context, tx *store.Tx, owner records
 	summary := fmt.Sprintf("Single sign-on has changed a member's role to %q, so what they own has lost rights: %s. See: keepmq member delete %s --dry-run",
 		owner.Role, access.CountBelongings(narrowed), owner.Person)
 	return s.Follow(ctx, tx, Alert{Org: owner.Org, Rule: narrowedRule, Subject: "person:" + owner.Person, Summary: summary}, Open)
+}
+
+// RaiseForOwners is the access.OwnerAlertFunc.
+func (s *Service) RaiseForOwners(ctx context.Context, tx *store.Tx, x access.OwnerAlert) error {
+	a := Alert{Org: x.Org, Rule: x.Rule, Subject: "person:" + x.Person, Summary: safetext.Printable(x.Summary, maxUpdate)}
+	if x.Repeats {
+		const q = `SELECT ` + alertColumns + ` FROM alert WHERE ` + sameAlerts + ` ORDER BY id DESC LIMIT 1`
+		latest, err := sealed.List(ctx, tx, (*Alert).scan, q, a.sameArgs(tx)...)
+		if err != nil || len(latest) > 0 && latest[0].Summary == a.Summary {
+			return err
+		}
+	}
+	return s.Follow(ctx, tx, a, Open)
+}
+
+// watchExpired calls checkExpired for each period since the last. A membership can expire without any change in the store.
+func (s *Service) watchExpired(ctx context.Context) {
+	from := s.Now().Add(-expiredAtStart)
+	check := func(ctx context.Context) error {
+		now := s.Now()
+		if err := s.checkExpired(ctx, from, now); err != nil {
+			return err
+		}
+		from = now.Add(-everyMembership) // a lapse is committed a little after its time
+		return nil
+	}
+	background.Run(ctx, s.Log, background.Job{Do: check, Every: everyMembership, Failure: "cannot check what expired members leave behind; retrying"})
+}
+
+// checkExpired tells the owners of the secrets and addresses of the members who have expired or lapsed in a period.
+func (s *Service) checkExpired(ctx context.Context, from, to time.Time) error {
+	alerts, err := s.Members.ExpiredBetween(ctx, from, to)
+	if err != nil {
+		return err
+	}
+	var failed error
+	for _, a := range alerts {
+		ctx := store.ForOrg(ctx, string(a.Org))
+		if err := s.DB.Update(ctx, func(tx *store.Tx) error { return s.RaiseForOwners(ctx, tx, a) }); err != nil {
+			failed = err // the others are still raised
+		}
+	}
+	return failed
 }

@@ -29,6 +29,12 @@ var protectedDetails = map[string]protectedDetail{
 	"history.input": {rbac.EventReceive, func(string) string {
 		return "A message could not be recorded as it was sent. The details require the permission event:receive."
 	}},
+	"member.left": {rbac.AuditRead, func(string) string {
+		return "Secrets or addresses of a former member still work. The details require the permission audit:read."
+	}},
+	"member.beyond": {rbac.AuditRead, func(string) string {
+		return "A team takes a member beyond their new groups. The details require the permission audit:read."
+	}},
 	"incident.reminder": {rbac.AuditRead, func(string) string {
 		return "An incident has had no update lately. The details require the permission audit:read."
 	}},

@@ -34,11 +34,12 @@ type Belonging struct {
 	Note   string `json:"note,omitempty"`
 
 	InDevices bool `json:"in_devices,omitempty" doc:"With seen: devices use the secret, so only device_tokens or an item ends it."`
+	Sends     bool `json:"sends,omitempty" doc:"With seen: it sends data to an address that the member chose. Ending it disables it."`
 }
 
 func belonging(b access.Belonging) Belonging {
 	return Belonging{Item: b.Item(), Kind: b.Kind, Name: b.Name, Owner: b.Owner.Kind.String() + ":" + b.Owner.ID,
-		Seen: b.Seen, Unsure: b.Unsure, Secret: b.Secret, Ends: b.Ends, Note: b.Note, InDevices: b.InDevices}
+		Seen: b.Seen, Unsure: b.Unsure, Secret: b.Secret, Ends: b.Ends, Note: b.Note, InDevices: b.InDevices, Sends: b.Sends}
 }
 
 // Belongings are those of one member.
@@ -64,6 +65,8 @@ type MemberRemoval struct {
 
 	KeepTokens   bool   `json:"keep_tokens,omitempty" doc:"Let the secrets that the member knows, and that are not replaced, go on working."`
 	DeviceTokens string `json:"device_tokens,omitempty" enum:"end,keep" doc:"For the tokens of devices and MQTT users that the member was shown."`
+
+	Sending string `json:"addresses,omitempty" enum:"end,keep" doc:"For what sends data to an address that the member chose. Absent: end, if that is the default."`
 }
 
 // RemovalChoice says what becomes of one belonging.
@@ -105,6 +108,7 @@ func (s *server) removeLeaver(ctx context.Context, actor iam.Actor, in *struct {
 	choices := leavers.Choices{
 		Default:      leavers.Choice{Action: in.Body.Default, NewToken: in.Body.NewTokens, KeepToken: in.Body.KeepTokens},
 		DeviceTokens: in.Body.DeviceTokens,
+		Addresses:    in.Body.Sending,
 		Items:        map[string]leavers.Choice{},
 		DryRun:       in.Body.DryRun,
 	}

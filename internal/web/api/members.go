@@ -46,6 +46,7 @@ type Member struct {
 	Groups   []string   `json:"groups,omitempty" doc:"Resource groups. Not in lists."`
 	Teams    []string   `json:"teams,omitempty" doc:"The person's teams, whose roles they also have. Omitted in lists."`
 	Excess   []string   `json:"also_reaches,omitempty" doc:"What their teams give them beyond their groups, in words. Omitted in lists."`
+	Joined   []string   `json:"joined,omitempty" doc:"Sign-in providers that they have joined, and that their rights do not come from. Omitted in lists."`
 	Disabled bool       `json:"disabled"`
 	Expires  *time.Time `json:"expires,omitempty" doc:"When the membership ends; absent: never."`
 	Created  time.Time  `json:"created"`
@@ -69,7 +70,7 @@ type MemberTerms struct {
 func member(m records.Member) Member {
 	x := Member{Org: string(m.Org), Person: m.Person, Name: m.Name, Email: m.Email, Factor: m.SecondFactor, Role: m.Role, Limited: m.Limited, Groups: m.Groups, Teams: m.Teams,
 		Disabled: m.Disabled, Created: utc(m.Created), Expires: optional(m.Expires), Unconfirmed: m.UnconfirmedEmail, State: m.State(time.Now())}
-	x.Excess = m.Excess
+	x.Excess, x.Joined = m.Excess, m.Joined
 	if t := m.Terms; m.Provided {
 		x.Terms = &MemberTerms{ProviderRole: t.ProviderRole, RoleLimit: t.RoleLimit, ProviderUntil: optional(t.ProviderUntil), End: optional(t.End)}
 		x.Terms.ProviderGroups, x.Terms.Invited = strings.Fields(t.ProviderLimit), t.Invited

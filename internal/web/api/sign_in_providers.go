@@ -79,6 +79,7 @@ type SignInSettings struct {
 	SecondFactor []string    `json:"second_factor,omitempty" maxItems:"20" doc:"The amr or acr values that count as a second factor, such as mfa or hwk. Without any, KeepMQ asks for its own second factor where required."`
 	Days         int         `json:"days,omitempty" minimum:"1" maximum:"90" default:"30" doc:"How long a membership, and the member's API keys, stay valid after a sign-in."`
 	Disabled     bool        `json:"disabled,omitempty"`
+	Beyond
 }
 
 func (b SignInSettings) provider(in InSignInProvider) people.SignInProvider {
@@ -94,7 +95,7 @@ func (s *server) putSignInProvider(ctx context.Context, actor iam.Actor, in *str
 	InSignInProvider
 	Body SignInSettings
 }) (*body[SignInProvider], error) {
-	p, err := s.registry.People.PutSignInProvider(ctx, actor, in.Body.provider(in.InSignInProvider), secret.New(in.Body.Secret))
+	p, err := s.registry.People.PutSignInProvider(in.Body.allow(ctx), actor, in.Body.provider(in.InSignInProvider), secret.New(in.Body.Secret))
 	return reply(p, err, signInProvider)
 }
 

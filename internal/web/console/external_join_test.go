@@ -96,3 +96,30 @@ func TestProviderFormKeepsAndLiftsALimit(t *testing.T) {
 	f.post(t, "/providers/corp", form).is(t, http.StatusSeeOther)
 	f.do(t, "GET", "/providers?org="+string(org)).says(t, "for all devices")
 }
+
+func TestProviderFormAsksBeforeATeamUndoesALimit(t *testing.T) {
+	f, ctx := start(t), t.Context()
+	org := f.first.Org.ID
+	require.Value(f.registry.Devices.CreateGroup(ctx, serverItself, records.Group{Org: org, ID: "acme"}))
+	p := f.withProvider(t, oidctest.Secret)
+	_, tom, err := f.registry.People.SignInExternal(ctx, p, people.External{Subject: "1", Name: "Tom", Groups: []string{"staff"}}, "", "")
+	require.OK(t, err)
+	require.Value(f.registry.Members.PutTeam(ctx, serverItself, records.Team{Org: org, ID: "helpers", Role: rbac.Viewer}))
+	require.OK(t, f.registry.Members.ChangeTeamMembers(ctx, serverItself, org, "helpers", []string{tom.Principal.ID}, nil))
+	f.signIn(t)
+	form := url.Values{"org": {string(org)}, "issuer": {p.Issuer}, "client": {p.ClientID}, "roles": {"staff=viewer@acme"}}
+	// submit posts the form, and keeps the hidden field of the answer, as a browser does.
+	submit := func(status int, text string) {
+		t.Helper()
+		page := f.post(t, "/providers/corp", form).is(t, status)
+		page.says(t, text)
+		form.Del("accepted")
+		if field := regexp.MustCompile(`name="accepted" value="([^"]+)"`).FindStringSubmatch(page.body); field != nil {
+			form.Set("accepted", field[1])
+		}
+	}
+	submit(http.StatusOK, "still reaches all devices")
+	submit(http.StatusUnprocessableEntity, "Allow more devices than their own groups have")
+	form.Set("beyond_groups", "yes")
+	f.post(t, "/providers/corp", form).is(t, http.StatusSeeOther)
+}

@@ -68,6 +68,8 @@ func removalChoices(b access.Belonging) []choice {
 		return []choice{keep, renew}
 	case b.InDevices:
 		return []choice{{leavers.HandOver, "Choose…"}, {leavers.End, "End them, and shut the devices out"}, {withOldToken, "Keep them"}}
+	case b.Sends:
+		return []choice{{leavers.HandOver, "Choose…"}, {leavers.End, "Disable it"}, {withOldToken, "Keep sending to that address"}}
 	case b.Seen:
 		return []choice{renew, keep}
 	case b.Secret && b.Handler.Renew == nil:
@@ -116,6 +118,9 @@ func (s *server) removeLeaver(w http.ResponseWriter, r *http.Request, actor iam.
 	var p removedPage
 	for _, o := range result.Items {
 		line := o.String() + " is " + strings.ReplaceAll(o.Result, "_", " ")
+		if o.Result == leavers.Kept && o.Renewed {
+			line = "The token of " + o.String() + " is replaced"
+		}
 		if o.Advice != "" {
 			line += ": " + o.Advice
 		}

@@ -92,7 +92,10 @@ func (s *server) editProvider(w http.ResponseWriter, r *http.Request, actor iam.
 		page.Losses, page.Digest = losses, digest
 		return s.provider(w, r, actor, page)
 	}
-	if _, err := s.registry.People.PutSignInProvider(r.Context(), actor, p, key); err != nil {
+	if _, err := s.registry.People.PutSignInProvider(allowingBeyond(r).Context(), actor, p, key); err != nil {
+		if errs.ReasonOf(err) == errs.BeyondGroups { // the losses stay accepted
+			page.Losses, page.Digest = losses, digestOf(losses)
+		}
 		return showRefusal(w, r, actor, err, s.provider, page)
 	}
 	return leadTo(w, r, "/providers", f.Org.ID, "saved")

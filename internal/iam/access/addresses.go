@@ -1,0 +1,69 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/audit"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// Readdressed is the field of an update's audit record that says whether the update has changed where data is sent.
+const Readdressed = "readdressed"
+
+// addressFields are the fields of audit records that show an address, or a part of it.
+var addressFields = []string{"url", "address", "host", "service"}
+
+// AddressChoosers reads from the audit log who chose the present address of each item of some kinds, by the item's id.
+// The records are those of the actions KIND.create and KIND.update. An update that leaves the address alone does not count.
+func AddressChoosers(ctx context.Context, tx *store.Tx, org auth.OrgID, kinds ...string) (map[string]auth.Principal, error) {
+	var changes []audit.Record
+	keep := func(r audit.Record) error {
+		changes = append(changes, r)
+		return nil
+	}
+	for _, kind := range kinds {
+		for _, action := range []string{kind + ".create", kind + ".update"} {
+			if err := audit.EachWithAction(ctx, tx, org, action, keep); err != nil {
+				return nil, fmt.Errorf("read the records of %s: %w", action, err)
+			}
+		}
+	}
+	slices.SortFunc(changes, func(a, b audit.Record) int { return cmp.Compare(a.Seq, b.Seq) })
+	choosers, addresses := map[string]auth.Principal{}, map[string]string{}
+	for _, r := range changes {
+		address := loggedAddress(r)
+		moved, isStated := r.Detail[Readdressed].(bool)
+		if !isStated { // a creation, or a record from before updates had that field
+			moved = address != "" && address != addresses[r.Target]
+		}
+		if moved {
+			choosers[r.Target] = records.ParseLogged(r.Actor)
+		}
+		if address != "" {
+			addresses[r.Target] = address
+		}
+	}
+	return choosers, nil
+}
+
+// loggedAddress returns as much of an address as an audit record shows, or "".
+func loggedAddress(r audit.Record) string {
+	var address string
+	for _, field := range addressFields {
+		if text, isText := r.Detail[field].(string); isText && text != "" {
+			address += " " + text
+		}
+	}
+	return address
+}
+
+// Sender returns the belonging for an item whose address was chosen by chooser, who is one of o.
+func (o Owners) Sender(kind, id, name string, chooser auth.Principal) Belonging {
+	return Belonging{Kind: kind, ID: id, Name: name, Owner: chooser, Seen: true, SeenBy: o.MemberOf(chooser), Secret: true, Sends: true,
+		Note: "it sends data to an address that they chose"}
+}
