@@ -1,7 +1,6 @@
 package artifact
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"time"
@@ -73,7 +72,10 @@ func repeatVersion(ctx context.Context, tx *store.Tx, c *decision.Change) error 
 		VALUES ($1, $2, $3, $4, $5, $6, $7, 'deleted', $8, '', $9)`
 	err := store.Exec(ctx, tx, q, c.Org, later.Text("name"), later.Text("version"), later.Number("size"),
 		later.Text("sha256"), later.Text("sha1"), later.Text("md5"), reason, later.Number("created_at"))
-	return cmp.Or(err, decision.SkipRow)
+	if err != nil {
+		return err
+	}
+	return decision.SkipRow
 }
 
 // quarantineAgain withdraws a restored version that somebody has quarantined or deleted since. A file's damage is not restored.

@@ -3,7 +3,6 @@ package archive
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -81,7 +80,9 @@ func (s *Spool) Keep(records Records) (Records, error) {
 		_, err := w.Write(record)
 		return err
 	})
-	err = cmp.Or(err, w.Flush())
+	if err == nil {
+		err = w.Flush()
+	}
 	file, size := s.file, s.size-start
 	return func(add func(key, value []byte) error) error {
 		return readRecords(io.MultiReader(bytes.NewReader(head), io.NewSectionReader(file, start, size)), add)
