@@ -1,8 +1,8 @@
 package automation
 
 import (
-	"cmp"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"

@@ -108,7 +108,7 @@ func (s *Service) ownerPermissions(ctx context.Context, x *record) (rights, erro
 	needs, _ := x.needs()
 	err = s.cfg.Access.CheckReach(ctx, x.owner.Actor(), x.org, rbac.Of(needs...))
 	if errors.Is(err, access.ErrReachLost) {
-		return r, errs.E(errs.Conflict, "its owner has been limited to fewer devices; give them back, or save it again to take it over")
+		return r, errs.E(errs.Conflict, "its owner has been limited to groups with fewer devices; give them back, or save it again to take it over")
 	}
 	return r, err
 }

@@ -181,7 +181,7 @@ func TestAutomationKeepsItsReach(t *testing.T) {
 
 	w.exec(`UPDATE member SET limited = TRUE WHERE person = 'ann'`)
 	w.exec(`UPDATE resource_group_holder SET group_id = 'rival' WHERE holder = 'ann'`)
-	w.refused(iamtest.Second(w.Start(w.ctx(), w.owner, w.org, "on", "", false)), "limited to fewer devices")
+	w.refused(iamtest.Second(w.Start(w.ctx(), w.owner, w.org, "on", "", false)), "limited to groups with fewer devices")
 	d.Group = "rival"
 	require.Value(w.Replace(w.ctx(), ann, w.org, "on", d))
 	w.runNow("on")
