@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/background"
+	"github.com/keepmq/keepmq/internal/base/sleep"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -117,8 +118,22 @@ func (s *Service) eraseStored(ctx context.Context, org auth.OrgID, all []records
 	if err != nil {
 		return fmt.Errorf("erase rows: %w", err)
 	}
-	if db, ok := s.DB.(interface{ Purge(context.Context) error }); ok {
-		return db.Purge(ctx)
+	return s.purge(ctx)
+}
+
+// purge tries several times, because each attempt waits only briefly for readers, and a restore would fail with it.
+func (s *Service) purge(ctx context.Context) error {
+	const attempts, pause = 20, 100 * time.Millisecond
+	db, ok := s.DB.(interface{ Purge(context.Context) error })
+	if !ok {
+		return nil
 	}
-	return nil
+	for attempt := 1; ; attempt++ {
+		if err := db.Purge(ctx); err == nil || attempt == attempts {
+			return err
+		}
+		if !sleep.For(ctx, pause) {
+			return ctx.Err()
+		}
+	}
 }
