@@ -2,6 +2,7 @@ package leavers
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
@@ -147,6 +148,12 @@ func deleteKey(ctx context.Context, tx *store.Tx, b access.Belonging, e *iam.Eff
 		return err
 	}
 	if err := records.DropUses(ctx, tx, key); err != nil {
+		return err
+	}
+	// A restore brings a deleted key back as it was last, and could then enable it. This one is revoked.
+	const revoke = `UPDATE application SET disabled = TRUE, token_hash = $3, scram = NULL, old_hash = NULL, old_scram = NULL, old_until = 0,
+		token_version = token_version + 1 WHERE org = $1 AND key = $2`
+	if err := store.Exec(ctx, tx, revoke, e.Org, b.ID, make([]byte, sha256.Size)); err != nil {
 		return err
 	}
 	return store.Exec(ctx, tx, `DELETE FROM application WHERE org = $1 AND key = $2`, e.Org, b.ID)

@@ -23,8 +23,8 @@ var Resources = []resource.Resource{{
 	Decisions: []decision.Rule{
 		{Table: "org", OfServer: true, Key: "id", Follow: "rules any_client home_anonymous network connection_policy second_factor limits kind_limits",
 			Restrict: "disabled", Deleted: decision.Forget, Before: keepHigherLimits},
-		{Table: "history_setting", Key: "org", Restrict: "!enabled check_audit", Longest: retentionColumns, Deleted: decision.Forget,
-			Undone: describeShortened},
+		{Table: "history_setting", Key: "org", Follow: "topics mapped_only", Restrict: "!enabled check_audit", Longest: retentionColumns,
+			Deleted: decision.Forget, Undone: describeShortened},
 		{Table: "retired_org", OfServer: true, Key: "id", Follow: "deleted_at", Add: true, Deleted: decision.Forget, Before: deleteAgain},
 	},
 	Tables:     resource.Tables{Org: "history_setting kept_answer org", Server: "retired_org", Kept: "installation"},

@@ -237,6 +237,23 @@ func TestRestoreKeepsRaisedLimitsAndPausesWhatAnOlderRuleStarts(t *testing.T) {
 	}
 }
 
+func TestRestoreKeepsTheLaterChoiceOfRecordedTopics(t *testing.T) {
+	t.Parallel()
+	d, usb := fixture.NewFleet(t), t.TempDir()
+	d.Typed("history enable --org plain1 --topic cam/# --topic temp/#", "cam/#")
+	d.Typed("backup key", "Public key")
+	d.Typed("backup create --to "+usb, "Last backup")
+	d.Typed("history set --org plain1 --topic temp/#", "temp/#")
+	d.Typed("restore --yes --org plain1 --from "+usb, "Restored")
+	for _, restored := range []*fixture.Installation{d, d.Restored(usb, nil)} {
+		var settings struct{ Topics []string }
+		restored.API.Call(http.MethodGet, "/orgs/plain1/recording", nil, &settings)
+		if !slices.Equal(settings.Topics, []string{"temp/#"}) {
+			t.Errorf("the history records %q", settings.Topics)
+		}
+	}
+}
+
 func TestVersionKeepsItsFileAfterARestore(t *testing.T) {
 	t.Parallel()
 	d, usb := newBackupFixture(t), t.TempDir()

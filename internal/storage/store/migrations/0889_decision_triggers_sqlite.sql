@@ -35,16 +35,16 @@ CREATE TRIGGER decision_history_setting_insert AFTER INSERT ON history_setting
     WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM decision WHERE org = NEW.org AND subject = 'history_setting' AND name = NEW."org"))
 BEGIN
     INSERT INTO decision SELECT NEW.org, 'history_setting', NEW."org",
-        json_object('org', NEW."org", 'enabled', CAST(NEW."enabled" AS TEXT), 'check_audit', CAST(NEW."check_audit" AS TEXT), 'raw_days', CAST(NEW."raw_days" AS TEXT), 'minute_days', CAST(NEW."minute_days" AS TEXT), 'hour_days', CAST(NEW."hour_days" AS TEXT), 'day_days', CAST(NEW."day_days" AS TEXT)), FALSE, 0, 0
+        json_object('org', NEW."org", 'topics', NEW."topics", 'mapped_only', CAST(NEW."mapped_only" AS TEXT), 'enabled', CAST(NEW."enabled" AS TEXT), 'check_audit', CAST(NEW."check_audit" AS TEXT), 'raw_days', CAST(NEW."raw_days" AS TEXT), 'minute_days', CAST(NEW."minute_days" AS TEXT), 'hour_days', CAST(NEW."hour_days" AS TEXT), 'day_days', CAST(NEW."day_days" AS TEXT)), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
 END;
 DROP TRIGGER IF EXISTS decision_history_setting_update;
-CREATE TRIGGER decision_history_setting_update AFTER UPDATE OF "org", "enabled", "check_audit", "raw_days", "minute_days", "hour_days", "day_days" ON history_setting
-    WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."org" IS DISTINCT FROM NEW."org" OR OLD."enabled" IS DISTINCT FROM NEW."enabled" OR OLD."check_audit" IS DISTINCT FROM NEW."check_audit" OR OLD."raw_days" IS DISTINCT FROM NEW."raw_days" OR OLD."minute_days" IS DISTINCT FROM NEW."minute_days" OR OLD."hour_days" IS DISTINCT FROM NEW."hour_days" OR OLD."day_days" IS DISTINCT FROM NEW."day_days")
+CREATE TRIGGER decision_history_setting_update AFTER UPDATE OF "org", "topics", "mapped_only", "enabled", "check_audit", "raw_days", "minute_days", "hour_days", "day_days" ON history_setting
+    WHEN NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."org" IS DISTINCT FROM NEW."org" OR OLD."topics" IS DISTINCT FROM NEW."topics" OR OLD."mapped_only" IS DISTINCT FROM NEW."mapped_only" OR OLD."enabled" IS DISTINCT FROM NEW."enabled" OR OLD."check_audit" IS DISTINCT FROM NEW."check_audit" OR OLD."raw_days" IS DISTINCT FROM NEW."raw_days" OR OLD."minute_days" IS DISTINCT FROM NEW."minute_days" OR OLD."hour_days" IS DISTINCT FROM NEW."hour_days" OR OLD."day_days" IS DISTINCT FROM NEW."day_days")
 BEGIN
     INSERT INTO decision SELECT NEW.org, 'history_setting', NEW."org",
-        json_object('org', NEW."org", 'enabled', CAST(NEW."enabled" AS TEXT), 'check_audit', CAST(NEW."check_audit" AS TEXT), 'raw_days', CAST(NEW."raw_days" AS TEXT), 'minute_days', CAST(NEW."minute_days" AS TEXT), 'hour_days', CAST(NEW."hour_days" AS TEXT), 'day_days', CAST(NEW."day_days" AS TEXT)), FALSE, 0, 0
+        json_object('org', NEW."org", 'topics', NEW."topics", 'mapped_only', CAST(NEW."mapped_only" AS TEXT), 'enabled', CAST(NEW."enabled" AS TEXT), 'check_audit', CAST(NEW."check_audit" AS TEXT), 'raw_days', CAST(NEW."raw_days" AS TEXT), 'minute_days', CAST(NEW."minute_days" AS TEXT), 'hour_days', CAST(NEW."hour_days" AS TEXT), 'day_days', CAST(NEW."day_days" AS TEXT)), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
 END;

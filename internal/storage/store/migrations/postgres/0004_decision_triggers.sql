@@ -36,7 +36,7 @@ CREATE OR REPLACE TRIGGER decision_org_delete AFTER DELETE ON org FOR EACH ROW E
 CREATE OR REPLACE FUNCTION decision_history_setting_insert() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM decision WHERE org = NEW.org AND subject = 'history_setting' AND name = NEW."org")) THEN
     INSERT INTO decision SELECT NEW.org, 'history_setting', NEW."org",
-        CAST(json_build_object('org', NEW."org", 'enabled', CAST(CAST(NEW."enabled" AS INTEGER) AS TEXT), 'check_audit', CAST(CAST(NEW."check_audit" AS INTEGER) AS TEXT), 'raw_days', CAST(NEW."raw_days" AS TEXT), 'minute_days', CAST(NEW."minute_days" AS TEXT), 'hour_days', CAST(NEW."hour_days" AS TEXT), 'day_days', CAST(NEW."day_days" AS TEXT)) AS TEXT), FALSE, 0, 0
+        CAST(json_build_object('org', NEW."org", 'topics', NEW."topics", 'mapped_only', CAST(CAST(NEW."mapped_only" AS INTEGER) AS TEXT), 'enabled', CAST(CAST(NEW."enabled" AS INTEGER) AS TEXT), 'check_audit', CAST(CAST(NEW."check_audit" AS INTEGER) AS TEXT), 'raw_days', CAST(NEW."raw_days" AS TEXT), 'minute_days', CAST(NEW."minute_days" AS TEXT), 'hour_days', CAST(NEW."hour_days" AS TEXT), 'day_days', CAST(NEW."day_days" AS TEXT)) AS TEXT), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
     END IF;
@@ -44,15 +44,15 @@ CREATE OR REPLACE FUNCTION decision_history_setting_insert() RETURNS trigger LAN
 END $$;
 CREATE OR REPLACE TRIGGER decision_history_setting_insert AFTER INSERT ON history_setting FOR EACH ROW EXECUTE FUNCTION decision_history_setting_insert();
 CREATE OR REPLACE FUNCTION decision_history_setting_update() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
-    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."org" IS DISTINCT FROM NEW."org" OR OLD."enabled" IS DISTINCT FROM NEW."enabled" OR OLD."check_audit" IS DISTINCT FROM NEW."check_audit" OR OLD."raw_days" IS DISTINCT FROM NEW."raw_days" OR OLD."minute_days" IS DISTINCT FROM NEW."minute_days" OR OLD."hour_days" IS DISTINCT FROM NEW."hour_days" OR OLD."day_days" IS DISTINCT FROM NEW."day_days") THEN
+    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."org" IS DISTINCT FROM NEW."org" OR OLD."topics" IS DISTINCT FROM NEW."topics" OR OLD."mapped_only" IS DISTINCT FROM NEW."mapped_only" OR OLD."enabled" IS DISTINCT FROM NEW."enabled" OR OLD."check_audit" IS DISTINCT FROM NEW."check_audit" OR OLD."raw_days" IS DISTINCT FROM NEW."raw_days" OR OLD."minute_days" IS DISTINCT FROM NEW."minute_days" OR OLD."hour_days" IS DISTINCT FROM NEW."hour_days" OR OLD."day_days" IS DISTINCT FROM NEW."day_days") THEN
     INSERT INTO decision SELECT NEW.org, 'history_setting', NEW."org",
-        CAST(json_build_object('org', NEW."org", 'enabled', CAST(CAST(NEW."enabled" AS INTEGER) AS TEXT), 'check_audit', CAST(CAST(NEW."check_audit" AS INTEGER) AS TEXT), 'raw_days', CAST(NEW."raw_days" AS TEXT), 'minute_days', CAST(NEW."minute_days" AS TEXT), 'hour_days', CAST(NEW."hour_days" AS TEXT), 'day_days', CAST(NEW."day_days" AS TEXT)) AS TEXT), FALSE, 0, 0
+        CAST(json_build_object('org', NEW."org", 'topics', NEW."topics", 'mapped_only', CAST(CAST(NEW."mapped_only" AS INTEGER) AS TEXT), 'enabled', CAST(CAST(NEW."enabled" AS INTEGER) AS TEXT), 'check_audit', CAST(CAST(NEW."check_audit" AS INTEGER) AS TEXT), 'raw_days', CAST(NEW."raw_days" AS TEXT), 'minute_days', CAST(NEW."minute_days" AS TEXT), 'hour_days', CAST(NEW."hour_days" AS TEXT), 'day_days', CAST(NEW."day_days" AS TEXT)) AS TEXT), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
     END IF;
     RETURN NULL;
 END $$;
-CREATE OR REPLACE TRIGGER decision_history_setting_update AFTER UPDATE OF "org", "enabled", "check_audit", "raw_days", "minute_days", "hour_days", "day_days" ON history_setting FOR EACH ROW EXECUTE FUNCTION decision_history_setting_update();
+CREATE OR REPLACE TRIGGER decision_history_setting_update AFTER UPDATE OF "org", "topics", "mapped_only", "enabled", "check_audit", "raw_days", "minute_days", "hour_days", "day_days" ON history_setting FOR EACH ROW EXECUTE FUNCTION decision_history_setting_update();
 CREATE OR REPLACE FUNCTION decision_history_setting_delete() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF NOT EXISTS (SELECT 1 FROM decision_pause) THEN
     DELETE FROM decision WHERE org = OLD.org AND subject = 'history_setting' AND name = OLD."org";
