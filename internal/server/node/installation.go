@@ -39,6 +39,7 @@ type installationCheck struct {
 	joins     bool   // the folder may be empty, because it gets its keys from a cluster
 	withKey   bool   // inspect also tries the master key and asks the places of backups, as a start does next
 	stamped   bool   // the database is PostgreSQL, and has the stamp of a single server's folder
+	held      bool   // this process has taken the database
 	accept    string // config.Config.AcceptRollback
 
 	peers map[string]config.Peer // the roles that run in other processes
@@ -198,6 +199,9 @@ func (x *installationCheck) refuseOlder(ctx context.Context, tx *store.Tx) (refu
 
 // refuseOlderFolder compares the stamps of the folder and of PostgreSQL; see stampFile.
 func (x *installationCheck) refuseOlderFolder(ctx context.Context, tx *store.Tx) (refusal, err error) {
+	if !x.held && !x.withKey {
+		return nil, nil // a start first finds out whether the newer folder's server still runs
+	}
 	if !x.stamped || x.wentBack() || x.folder.stamp() == 0 {
 		return nil, nil
 	}
@@ -238,6 +242,7 @@ func (s *state) checkInstallation(ctx context.Context) error {
 	if s.installation.member && !s.installation.shared {
 		return nil
 	}
+	s.installation.held = true
 	var refusal error
 	err := s.db.View(store.ForAll(ctx), func(tx *store.Tx) (err error) {
 		refusal, err = s.installation.compare(ctx, tx, sqlite.Version())

@@ -59,6 +59,10 @@ func TestLossIsReported(t *testing.T) {
 		t.Errorf("moved aside: %v", kept)
 	}
 	fixture.Run(t, "rm", "-r", filepath.Join(d.Dir, "messages"))
+	if _, err := server.Try(t, d.Dir); !strings.Contains(fmt.Sprint(err), "messages is missing or empty") {
+		t.Fatalf("a start without the messages: %v", err)
+	}
+	fixture.Run(t, "rm", filepath.Join(d.Dir, "starts"))
 	d.Start()
 	d.Logs("messages: the folder is missing")
 }
