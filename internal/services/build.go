@@ -109,7 +109,7 @@ func (s *Set) Open(ctx context.Context, p Process) error {
 	s.Registry.Access.SetReferences(catalog.References)
 	s.Registry.Access.AddBelongings(
 		s.Dashboards.Belongings(), s.Routes.Belongings(), s.Automations.Belongings(), s.Commands.Belongings(), s.Jobs.Belongings(),
-		s.Artifacts.Belongings(), s.Alerts.Belongings(), s.Forwarding.Belongings(),
+		s.Artifacts.Belongings(), s.Alerts.Belongings(), s.Forwarding.Belongings(), s.Routes.ChosenAddresses(),
 	)
 	return s.LocalNetworks.Load(ctx)
 }

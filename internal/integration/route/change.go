@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/integration/route/influx"
@@ -41,7 +42,7 @@ func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 	if err != nil {
 		return Route{}, outage.Wrap(err)
 	}
-	r := &record{key: delivery.Key{Org: org, ID: newID()}, name: name, Created: now()}
+	r := &record{key: delivery.Key{Org: org, ID: newID()}, name: name, Created: now(), readdressed: true}
 	r.Owner, err = s.ownerWithin(ctx, a, org, rbac.All, spec.Devices)
 	if err != nil {
 		return Route{}, err
@@ -79,7 +80,7 @@ func (s *Service) Update(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 	if err != nil {
 		return Route{}, err
 	}
-	r.backlogChoice = change.Backlog
+	r.backlogChoice, r.readdressed = change.Backlog, before.spec.To != p.spec.To
 	route, err := s.save(ctx, c, "route.update", r, p, func(all []*record) error {
 		if !slices.ContainsFunc(all, func(stored *record) bool { return stored.key == r.key && stored.version == r.version }) {
 			return errs.E(errs.Conflict, "somebody else has just changed route %q; look at it, and try again", name)
@@ -250,7 +251,7 @@ func warnings(p *plan, r *rights) []string {
 
 // detail returns the parts of a definition that the audit log keeps.
 func (r *record) detail() map[string]any {
-	detail := map[string]any{"from": r.Spec.From, "to": r.Spec.To}
+	detail := map[string]any{"from": r.Spec.From, "to": r.Spec.To, access.Readdressed: r.readdressed}
 	options := r.Spec.Options
 	settings := options.Specific()
 	settings["where"] = r.Spec.Where

@@ -3,6 +3,7 @@ package route
 import (
 	"context"
 
+	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
@@ -45,6 +46,40 @@ func (s *Service) Belongings() *access.Handler {
 		Read: rbac.Of(rbac.BridgeRead), Write: rbac.Of(rbac.BridgeWrite), Lasting: true,
 		List: listOwned, End: s.endOwned, Orphan: s.orphan, HandOver: s.handOver,
 	}
+}
+
+// ChosenAddresses returns how the removal of a member finds and pauses the routes of others whose address the member chose.
+func (s *Service) ChosenAddresses() *access.Handler {
+	return &access.Handler{Read: rbac.Of(rbac.BridgeRead), Write: rbac.Of(rbac.BridgeWrite), ListSeen: listChosen, Renew: s.pauseChosen}
+}
+
+func listChosen(ctx context.Context, tx *store.Tx, org auth.OrgID, _ string, owners access.Owners) ([]access.Belonging, error) {
+	all, err := readRecords(ctx, tx, org)
+	if err != nil || len(all) == 0 {
+		return nil, err
+	}
+	choosers, err := access.AddressChoosers(ctx, tx, org, "route")
+	if err != nil {
+		return nil, err
+	}
+	var chosen []access.Belonging
+	for _, r := range all {
+		sendsOut := !r.paused && kindOf(r.Spec.To).Name != ""
+		if chooser := choosers[r.name]; sendsOut && owners.Has(chooser) && !owners.Has(r.Owner.Principal) {
+			chosen = append(chosen, owners.Sender("route", r.name, r.name, chooser))
+		}
+	}
+	return chosen, nil
+}
+
+func (s *Service) pauseChosen(ctx context.Context, tx *store.Tx, b access.Belonging, e *iam.Effect) (secret.String, error) {
+	r, err := s.readToChange(ctx, tx, e.Org, b.ID)
+	if err != nil {
+		return secret.String{}, err
+	}
+	r.paused = true
+	e.Action, e.Target = "route.pause", r.name
+	return secret.String{}, r.write(ctx, tx)
 }
 
 func listOwned(ctx context.Context, tx *store.Tx, org auth.OrgID, owners access.Owners) ([]access.Belonging, error) {

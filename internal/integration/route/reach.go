@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"reflect"
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -109,7 +110,8 @@ func (s *Service) ownerWithin(ctx context.Context, a iam.Actor, org auth.OrgID, 
 // ownerAfter returns the owner and the reach that a route has after a change.
 //
 // The reach keeps its devices unless the change names others, and its permissions unless the route gets other topics. The actor must
-// have all of it, because the actor chooses where the messages go. The owner stays, unless the change names nothing, or the owner cannot run the route.
+// have all of it, because the actor chooses where the messages go. The owner stays, unless the change names nothing,
+// or asks for more than the owner has. A route that has stopped with its owner is taken over only unchanged, or with another address or other devices.
 func (s *Service) ownerAfter(ctx context.Context, a iam.Actor, r *record, before, after *plan, change Change) (iam.StoredActor, error) {
 	org, editor := r.key.Org, a.Stored()
 	if r.Owner.Reach == nil {
@@ -150,10 +152,18 @@ func (s *Service) ownerAfter(ctx context.Context, a iam.Actor, r *record, before
 	kept := *r
 	kept.Owner.Reach = editor.Reach
 	_, err = s.ownerRights(ctx, &kept, after)
-	if errs.CodeOf(err) == errs.Denied {
+	if errs.CodeOf(err) != errs.Denied {
+		return kept.Owner, err
+	}
+	if namesDevices || before.spec.To != after.spec.To || reflect.DeepEqual(before.spec, after.spec) {
 		return editor, nil
 	}
-	return kept.Owner, err
+	_, err = s.ownerRights(ctx, r, before)
+	if errs.CodeOf(err) == errs.Denied {
+		return editor, errs.E(errs.Conflict, "the route has stopped with its owner, and this change would start it again. "+
+			"Check its address, and take it over first: save it unchanged, or run keepmq route set %s", r.name)
+	}
+	return editor, err
 }
 
 // ConvertReach gives the routes from before stored format 20 the present rights of their owners as their reach.

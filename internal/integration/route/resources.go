@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"github.com/keepmq/keepmq/internal/iam/containment"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/decision"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -21,6 +22,9 @@ var Resources = []resource.Resource{{
 			Deleted: decision.Disable, Noun: "route", Label: "name", Enabled: restartWorkers},
 	},
 	Tables: resource.Tables{Org: "route"},
+	References: []resource.Reference{
+		{Column: "route.body", Field: "owner", To: resource.ToGroup, Uses: groupUses, Harmless: "a reach checks that it is still the same group"},
+	},
 	Export: []resource.Part{{Name: "routes", Path: "/routes", Detail: "/routes/{name}"}},
 	ToDo: []resource.Reminder{
 		{Part: "routes", When: func(route resource.Object) bool { return !route.Is("managed") }, // those are Watson's
@@ -28,6 +32,17 @@ var Resources = []resource.Resource{{
 	},
 	Config: sections,
 }}
+
+func groupUses(ctx context.Context, tx *store.Tx, org auth.OrgID) (uses []resource.Use, err error) {
+	all, err := readRecords(ctx, tx, org)
+	for _, r := range all {
+		dependent := resource.Dependent{Noun: "route", Name: r.name, Section: "routes", Read: "bridge:read"}
+		for _, group := range r.devices().Groups {
+			uses = append(uses, resource.Use{Dependent: dependent, Target: group})
+		}
+	}
+	return uses, err
+}
 
 // Ways returns how containment stops routes.
 func (s *Service) Ways() containment.Ways {

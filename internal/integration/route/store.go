@@ -40,6 +40,7 @@ type record struct {
 	sealed  []byte
 
 	backlogChoice string // the Change.Backlog of the edit under way, for the audit log
+	readdressed   bool   // likewise: the edit chooses where messages go
 }
 
 // secrets are the content of a record's sealed part.
