@@ -34,7 +34,7 @@ func memberDelete(e *env) *cobra.Command {
 	c.Flags().BoolVar(&x.newTokens, "new-tokens", false, "replace the tokens and link addresses that they know, and print the new ones once")
 	c.Flags().BoolVar(&x.keepTokens, "keep-tokens", false, "let the tokens that they know, and the addresses that they know or chose, go on working")
 	c.Flags().StringVar(&x.deviceTokens, "device-tokens", "", "end or keep the tokens of devices and MQTT users that they were shown")
-	c.Flags().StringVar(&x.addresses, "addresses", "", "end or keep the contacts, webhooks, actions and connectors whose address they chose")
+	c.Flags().StringVar(&x.addresses, "addresses", "", "end or keep the contacts, webhooks, routes, actions and connectors whose address they chose")
 	c.Flags().BoolVar(&x.dryRun, "dry-run", false, "only list what they own or, with --hand-over or --end, what would become of it")
 	c.MarkFlagsMutuallyExclusive("hand-over", "end")
 	c.MarkFlagsMutuallyExclusive("new-tokens", "keep-tokens")
