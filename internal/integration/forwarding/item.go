@@ -72,10 +72,15 @@ type record interface {
 	item() *Item
 	reset() // forgets everything
 	kind() string
-	parent() string         // the id of what it needs; "": nothing
-	enabled() bool          // it is to receive messages
-	secrets() any           // a pointer to what is sealed
-	check(*Service) error   // refuses what cannot be
+	parent() string       // the id of what it needs; "": nothing
+	enabled() bool        // it is to receive messages
+	secrets() any         // a pointer to what is sealed
+	check(*Service) error // refuses what cannot be
+	audited
+}
+
+// audited is what the audit log needs of a record.
+type audited interface {
 	address() string        // where it sends data: a URL, or the id of a service
 	detail() map[string]any // for the audit record
 }
