@@ -44,6 +44,12 @@ var dependencies = map[string]dependency{
 		return n.contact(nil), n.deletes("/members/" + n.memberCalled(n.name))
 	},
 
+	"route.body owner > resource group": func(n namesake) (string, func() answer) {
+		const from, to = "iot-2/type/+/id/+/evt/e/fmt/json", "topic:iot-2/type/{type}/id/{device}/cmd/c/fmt/json"
+		n.operator.succeeds("POST /routes", object{"name": n.name, "from": from, "to": to, "groups": []string{n.name}})
+		return fmt.Sprintf("route %q", n.name), n.deleteGroup
+	},
+
 	"automation.group_id > resource group": func(n namesake) (string, func() answer) {
 		return n.automation(n.operator, object{"group": n.name}), n.deleteGroup
 	},

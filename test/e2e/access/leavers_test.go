@@ -106,9 +106,8 @@ func TestHandOverGainsNoDevices(t *testing.T) {
 	l.expect(!strings.Contains(l.send(nobody.newRequest("GET", l.link, nil)).body, "shop:far"), "the link offers no other device")
 	l.expect(!l.opens(l.link+"?device=shop:far"), "the link shows no other device")
 	route := l.operator.succeeds("GET /routes/copy", nil)
-	owner := route.text("owner")
 	l.expect(!strings.Contains(route.body, "denied"), "the route runs")
-	l.shows("GET /apps/"+owner[strings.LastIndex(owner, ":")+1:], `"groups":["shop"]`)
+	l.shows("GET /routes/copy", `"groups":["shop"]`)
 }
 
 func TestListsShowThatAnOwnerHasLapsed(t *testing.T) {
