@@ -1,6 +1,7 @@
 package route
 
 import (
+	"context"
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -32,7 +33,17 @@ func TestRouteToAnAddressThatALeaverChoseIsPaused(t *testing.T) {
 	require.Value(f.Update(ctx, lea, ours, "hers", Change{To: new(f.receiver.URL + "/lea"), Password: new("hers")}))
 	require.Value(f.Update(ctx, lea, ours, "edited", Change{BatchSize: new(5)}))
 
+	inOurs := func(step func(context.Context, *store.Tx, iam.Actor, auth.OrgID) (int, error)) {
+		ctx := iam.ForOrg(ctx, ours)
+		require.OK(t, f.cfg.DB.Update(ctx, func(tx *store.Tx) error {
+			_, err := step(ctx, tx, root, ours)
+			return err
+		}))
+		f.cfg.Runner.Sync(ctx)
+	}
+	inOurs(PauseRestored) // a removal after a restore holds when the routes are resumed
 	require.Value(f.registry.Leavers.Remove(ctx, root, ours, "lea", leavers.Choices{Default: leavers.Choice{Action: leavers.End}}))
+	inOurs(ResumeRestored)
 	f.await("hers", in(delivery.Paused))
 	f.await("edited", idle)
 }

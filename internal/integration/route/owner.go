@@ -64,7 +64,7 @@ func listChosen(ctx context.Context, tx *store.Tx, org auth.OrgID, _ string, own
 	}
 	var chosen []access.Belonging
 	for _, r := range all {
-		sendsOut := !r.paused && kindOf(r.Spec.To).Name != ""
+		sendsOut := kindOf(r.Spec.To).Name != "" // also while it is paused, since anybody may resume it
 		if chooser := choosers[r.name]; sendsOut && owners.Has(chooser) && !owners.Has(r.Owner.Principal) {
 			chosen = append(chosen, owners.Sender("route", r.name, r.name, chooser))
 		}
@@ -75,6 +75,10 @@ func listChosen(ctx context.Context, tx *store.Tx, org auth.OrgID, _ string, own
 func (s *Service) pauseChosen(ctx context.Context, tx *store.Tx, b access.Belonging, e *iam.Effect) (secret.String, error) {
 	r, err := s.readToChange(ctx, tx, e.Org, b.ID)
 	if err != nil {
+		return secret.String{}, err
+	}
+	const adopt = `UPDATE route SET paused_by_restore = FALSE WHERE org = $1 AND id = $2` // so that resume-routes leaves it paused
+	if err := store.Exec(ctx, tx, adopt, e.Org, r.key.ID); err != nil {
 		return secret.String{}, err
 	}
 	r.paused = true
