@@ -197,6 +197,9 @@ func (b *builder) provider(roots HomeRoots, v0 bool) {
 		b.allow(root+"/#", auth.Publish)
 		b.allow("announce/"+root+"/#", auth.Publish)
 	}
+	for _, root := range roots[1:] {
+		b.guard(root + "/#")
+	}
 	b.allow("leave", auth.Publish)
 }
 

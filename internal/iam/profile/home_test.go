@@ -341,3 +341,16 @@ func FuzzHomeDevice(f *testing.F) {
 		}
 	})
 }
+
+// Several providers may have the same rule, so the server must check whose device a value is for.
+func TestValuesBelowRulesAreGuardedInV0(t *testing.T) {
+	filter, err := topic.ParseFilter("light/#")
+	if err != nil {
+		t.Fatal(err)
+	}
+	id := resident("bob", profile.Provider, profile.HomeOptions{V0: true})
+	id.Rules = []auth.Rule{{Action: auth.Publish, Filter: filter}}
+	if n, err := topic.ParseName("light/hall/on/get"); err != nil || !grant(t, profile.Home, id).Guarded(n) {
+		t.Errorf("not guarded: %v", err)
+	}
+}

@@ -154,6 +154,17 @@ func AnnouncedTopics(payload []byte, announced string) ([]string, error) {
 	return all, err
 }
 
+// AnnouncedOrders returns the setTopic of each feature that has one.
+func AnnouncedOrders(payload []byte) (all []string, err error) {
+	err = eachFeatureTopic(payload, func(key, name string) error {
+		if key == "setTopic" {
+			all = append(all, name)
+		}
+		return nil
+	})
+	return all, err
+}
+
 // eachFeatureTopic visits the topics that the features of an announced device have of
 // their own. A null stands for what is absent.
 func eachFeatureTopic(payload []byte, visit func(key, name string) error) error {

@@ -46,7 +46,14 @@ func TestSharedRoots(t *testing.T) {
 		{"eve", "device/5", device("ann/radio", ""), true},
 		{"ann", "device/6", device("ann/radio", ""), true}, // her own name is open to her
 
-		{"ann", "announce/light/porch", `{"feature":{"on":{"getTopic":"light/state/porch"}}}`, true},
+		{"ann", "announce/light/porch", `{"feature":{"on":{"getTopic":"light/state/porch"},"dim":{"setTopic":"light/dim/porch"}}}`, true},
+		{"ann", "light/porch/on/get", "1", true},
+		{"bob", "light/porch/on/get", "0", false},
+		{"bob", "light/porch/on/get", "", false},
+		{"bob", "light/state/porch", "0", false},
+		{"bob", "light/porch/on/set", "0", true}, // an order
+		{"bob", "light/dim/porch", "50", true},
+		{"bob", "light/porches/on/get", "1", true},
 		{"bob", "announce/light/porch", `{}`, false},
 		{"bob", "announce/light/porch", "", false},
 		{"bob", "announce/bob/x", `{"topic":"light/porch"}`, false},
@@ -55,6 +62,8 @@ func TestSharedRoots(t *testing.T) {
 		{"bob", "announce/bob/x", `{"feature":{"on":{"getTopic":"light/state/shed"}}}`, true},
 		{"ann", "announce/light/porch", "", true},
 		{"bob", "announce/light/porch", `{}`, true},
+		{"bob", "light/porch/on/get", "0", true},
+		{"ann", "light/porch/on/get", "1", false},
 
 		{"ann", "device/light.porch", device("ann/x", ""), false},
 		{"bob", "device/light.porch", device("bob/x", ""), true},

@@ -81,8 +81,8 @@ func (k *Keeper) Check(ctx context.Context, m *engine.Message) error {
 // be when the engine has been given m or is not to get it, nobody else of the
 // organisation is admitted, so that what was true stays so.
 func (k *Keeper) Admit(ctx context.Context, m *engine.Message) (handed func(), err error) {
-	if t, err := profile.ParseHomeTopic(m.Org, m.Topic); err == nil && t.Kind == "current" {
-		return func() {}, k.checkValue(ctx, t, m) // a value claims nothing, so it needs no turn
+	if isValue(m) {
+		return func() {}, k.checkValue(ctx, m) // a value claims nothing, so it needs no turn
 	}
 	free, err := k.take(ctx, m.Org)
 	if err != nil {
@@ -96,7 +96,7 @@ func (k *Keeper) Admit(ctx context.Context, m *engine.Message) (handed func(), e
 	emptied := t.Kind == "provider" && len(m.Payload) == 0
 	org := m.Org
 	return func() {
-		if t.Kind == "device" {
+		if t.Kind == "device" || t.Kind == "announce" {
 			k.owners.Delete(org)
 		}
 		free()
@@ -118,12 +118,12 @@ func (k *Keeper) take(ctx context.Context, org auth.OrgID) (free func(), err err
 }
 
 func (k *Keeper) check(ctx context.Context, m *engine.Message) (profile.HomeTopic, error) {
+	if isValue(m) {
+		return profile.HomeTopic{}, k.checkValue(ctx, m)
+	}
 	t, err := profile.ParseHomeTopic(m.Org, m.Topic)
 	if err != nil {
 		return t, err
-	}
-	if t.Kind == "current" {
-		return t, k.checkValue(ctx, t, m)
 	}
 	roots := profile.HomeRoots{m.From.ID}
 	if m.From.Kind == auth.User && len(m.Payload) > 0 && (t.Kind == "device" || t.Kind == "announce") {
