@@ -162,8 +162,9 @@ func memberInvite(e *env) *cobra.Command {
 	c.Aliases = []string{"create"}
 	c.Long = "If the server sends e-mail, the person gets a link. Otherwise, or with --by-hand, the code is printed, and you\n" +
 		"give it to them. Whoever has the code becomes a member: with keepmq member join if they have signed in already,\nelse with keepmq login --join NAME." +
-		" A new invitation replaces an open one to the same address."
-	x.flags(c, "PD_READER_USER")
+		" A new invitation replaces an open one to the same address.\n" +
+		"Without --role, the person is a viewer, who sees devices and readings, and changes nothing."
+	x.flags(c, "")
 	x.beyondFlag(c)
 	c.Flags().StringSliceVar(&teams, "team", nil, "a team to add them to; repeatable")
 	c.Flags().BoolVar(&byHand, "by-hand", false, "send no e-mail; print the code")

@@ -36,7 +36,7 @@ type Invitation struct {
 	Org     auth.OrgID
 	ID      string
 	Email   string // of who is meant
-	Role    string // rbac.Reader when empty
+	Role    string // when empty, one that only sees devices and their readings
 	Limited bool
 	Groups  []string
 	Teams   []string // that they will be of
@@ -99,7 +99,10 @@ func (r *Service) Invite(ctx context.Context, a iam.Actor, i Invitation, life ti
 		life = DefaultInvitation
 	}
 	if i.Role == "" {
-		i.Role = rbac.Reader
+		i.Role, err = store.Read(ctx, r.core, func(tx *store.Tx) (string, error) { return defaultRole(ctx, tx, i.Org) })
+		if err != nil {
+			return Invitation{}, secret.String{}, err
+		}
 	}
 	i.Groups, i.Teams = iam.Tidy(i.Groups), iam.Tidy(i.Teams)
 	if err := i.check(life); err != nil {
@@ -550,4 +553,14 @@ func affectOrgsOf(ctx context.Context, tx *store.Tx, person string, e *iam.Effec
 		}
 	}
 	return nil
+}
+
+// defaultRole returns the role of an invitation that names none. A custom role of the viewer's name may allow anything, so it must be named.
+func defaultRole(ctx context.Context, tx *store.Tx, org auth.OrgID) (string, error) {
+	viewer, _ := rbac.Builtin(rbac.Viewer)
+	present, err := records.RolePermissions(ctx, tx, org, rbac.Viewer)
+	if present != viewer.Set {
+		return rbac.Analyst, err
+	}
+	return rbac.Viewer, err
 }

@@ -113,3 +113,20 @@ func TestStoppedInvitationIsShown(t *testing.T) {
 		})
 	}
 }
+
+func TestDefaultRoleSeesReadings(t *testing.T) {
+	for _, customViewer := range []bool{false, true} {
+		h, ctx := iamtest.NewHeld(t), t.Context()
+		if customViewer {
+			require.OK(t, iamtest.Second(h.Members.PutRole(ctx, h.Admin, records.Role{Org: h.Org, Name: rbac.Viewer, Set: rbac.All})))
+		}
+		_, code, err := h.People.Invite(ctx, h.Admin, people.Invitation{Org: h.Org, Email: "bob@example.com"}, 0)
+		require.OK(t, err)
+		_, bob, err := h.People.Enter(ctx, code, "Bob", people.ForCLI, "", "")
+		require.OK(t, err)
+		require.OK(t, h.Access.May(ctx, bob, h.Org, rbac.EventReceive, rbac.WholeOrg))
+		for _, p := range []rbac.Permission{rbac.DeviceWrite, rbac.TypeWrite, rbac.AlertWrite, rbac.EventPublish, rbac.CommandPublish} {
+			iamtest.WantCode(t, h.Access.May(ctx, bob, h.Org, p, rbac.WholeOrg), errs.Denied)
+		}
+	}
+}

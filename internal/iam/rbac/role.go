@@ -14,12 +14,13 @@ const (
 	Owner       = "owner"            // whoever creates an organisation
 	Manager     = "manager"          // API keys from before there were roles
 	Application = "PD_STANDARD_APP"  // a new API key
-	Reader      = "PD_READER_USER"   // an invited person
+	Reader      = "PD_READER_USER"   // sees devices, but not their readings
+	Analyst     = "PD_ANALYST_USER"  // an invited person, where a custom role has taken the place of Viewer
 	Support     = "support"          // the installation's operator, by the organisation's leave
 	SupportData = "support-messages" // the same, with what devices say
 )
 
-// Viewer is the role for people who only watch devices. It is younger than custom roles, so
+// Viewer is the role for people who only watch devices, and that of an invited person. It is younger than custom roles, so
 // an organisation may have its own of that name, which then takes its place.
 const Viewer = "viewer"
 
@@ -49,7 +50,7 @@ var roles = []Role{
 		1<<LockWrite | 1<<AlertRead | 1<<AlertWrite | 1<<Explain | 1<<Trace},
 	{"PD_DEVELOPER_USER", "Watson developer: devices, types, API keys and messages", standard | 1<<ApplicationRead | 1<<ApplicationWrite |
 		1<<RoleRead | 1<<Explain | 1<<Trace},
-	{"PD_ANALYST_USER", "Watson analyst: sees devices and receives messages", see | receive},
+	{Analyst, "Watson analyst: sees devices and receives messages", see | receive},
 	{Reader, "Watson reader: sees devices and types", see},
 
 	{Application, "Standard application: devices, types, users and messages", standard},

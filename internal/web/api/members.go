@@ -136,7 +136,7 @@ func invitation(i people.Invitation) Invitation {
 // NewInvitation is what an invitation is made from.
 type NewInvitation struct {
 	Email      string   `json:"email" minLength:"3" maxLength:"254" doc:"Who is meant."`
-	Role       string   `json:"role,omitempty" maxLength:"36" default:"PD_READER_USER" doc:"You cannot grant rights that you lack."`
+	Role       string   `json:"role,omitempty" maxLength:"36" doc:"Default: viewer, who sees devices and readings, and changes nothing. You cannot grant rights that you lack."`
 	Limited    bool     `json:"limited,omitempty" doc:"Limit its rights to the devices in groups."`
 	Groups     []string `json:"groups,omitempty" maxItems:"10"`
 	Teams      []string `json:"teams,omitempty" maxItems:"10" doc:"Teams that the person will join. You cannot grant rights that you lack."`

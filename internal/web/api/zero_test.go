@@ -62,7 +62,7 @@ var releasedZeros = []string{
 	// Their zero can mean nothing but the default.
 	"NewIssuer.ca", "NewIssuer.client_id_claim", "NewIssuer.disabled", "NewIssuer.discover", "NewIssuer.jwks_url",
 	"NewIssuer.unregistered",
-	"NewInvitation.role", "list-retained?filter",
+	"list-retained?filter",
 }
 
 // No request has a field or parameter whose explicit 0, false or "" becomes something else in silence.

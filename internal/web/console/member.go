@@ -191,9 +191,9 @@ type invitePage struct {
 }
 
 func (s *server) inviteAsk(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	i := people.Invitation{Role: "member"}
+	i := people.Invitation{Role: rbac.Viewer}
 	if group := r.FormValue("group"); auth.CheckName("group", group) == nil {
-		i = people.Invitation{Role: "viewer", Limited: true, Groups: []string{group}}
+		i.Limited, i.Groups = true, []string{group}
 	}
 	return s.showInvite(w, r, actor, invitePage{}, i)
 }

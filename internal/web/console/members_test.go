@@ -42,7 +42,7 @@ func TestMembers(t *testing.T) {
 		}
 		return f.post(t, path, v)
 	}
-	a := f.do(t, "GET", "/members/invite?org="+org).is(t, 200).says(t, "Create the link").says(t, "<option value=\"member\" selected>")
+	a := f.do(t, "GET", "/members/invite?org="+org).is(t, 200).says(t, "Create the link").says(t, "<option value=\"viewer\" selected>")
 	checkPage(t, "invite", a.body)
 	post("/members/invite", "email", "ann", "role", "auditor", "days", "7").is(t, 422).says(t, "address like").says(t, `value="ann"`)
 	post("/members/invite", "email", "ann@example.com", "role", "auditor", "days", "99").is(t, 422).says(t, "1 to 30 days")
