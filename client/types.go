@@ -2359,7 +2359,7 @@ type LimitEvent struct {
 
 // LimitPreset is as the API has it.
 type LimitPreset struct {
-	Name string `json:"name"` // watson-standard: the limits of the Watson IoT Platform's Standard plan, the default for the profile iot-2. installation: the server's defaults.
+	Name string `json:"name"` // watson-standard: the limits of the Watson IoT Platform's Standard plan. installation: the server's defaults.
 }
 
 // ListAccount is as the API has it.
@@ -3172,7 +3172,7 @@ type Mapping struct {
 	Prefix              string   `json:"prefix,omitzero"`                // The levels with which the preset's topics begin, if they are not the usual ones.
 	Presence            []string `json:"presence,omitzero"`              // Templates of the topics that say whether a device is online.
 	Preset              string   `json:"preset,omitzero"`                // A well-known firmware or network server. It supplies the lists that are left out.
-	Register            int64    `json:"register,omitzero"`              // Unknown devices are registered until the type has this many; 0: none. Default: 1000.
+	Register            int64    `json:"register,omitzero"`              // Unknown devices are registered until the type has this many; 0: none. Default: 1000000.
 	Replies             []string `json:"replies,omitzero"`               // Templates of the topics on which devices reply to commands, such as site/reply/{device}/{command}.
 	State               string   `json:"state,omitzero"`                 // The template with which the topics of desired state begin, such as site/state/{device}.
 	TimeField           string   `json:"time_field,omitzero"`            // The path of an event's time, with dots, or none for the time of arrival. Default: ts, time or timestamp.
@@ -3611,7 +3611,7 @@ type NewInvitation struct {
 	Email        string   `json:"email"`                  // Who is meant.
 	Groups       []string `json:"groups,omitzero"`
 	Limited      bool     `json:"limited,omitzero"`     // Limit its rights to the devices in groups.
-	Role         string   `json:"role,omitzero"`        // You cannot grant rights that you lack.
+	Role         string   `json:"role,omitzero"`        // Default: viewer, who sees devices and readings, and changes nothing. You cannot grant rights that you lack.
 	Teams        []string `json:"teams,omitzero"`       // Teams that the person will join. You cannot grant rights that you lack.
 	TtlSeconds   int64    `json:"ttl_seconds,omitzero"` // Its lifetime.
 }

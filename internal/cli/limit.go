@@ -128,8 +128,8 @@ func limitPreset(e *env) *cobra.Command {
 	c := newCommand("preset watson-standard|installation", "Apply a preset of limits to the organisation and its clients", args(1, 1))
 	c.Long = "Apply a preset of limits to the organisation and its clients.\n\n" +
 		"watson-standard matches the Watson IoT Platform's Standard plan, such as ten messages a\n" +
-		"second per device, and leaves other limits unchanged. New iot-2 organisations start with\n" +
-		"it. installation resets all limits to the server's."
+		"second per device, and leaves other limits unchanged.\n" +
+		"installation resets all limits to the server's."
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		_, err := r.api().PresetLimits(ctx, r.org, client.LimitPreset{Name: a[0]})
 		return e.printLimits(err, func(l limit) bool { return limitValue(l.Set) != "-" })

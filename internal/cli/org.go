@@ -76,12 +76,7 @@ func orgCreate(e *env) *cobra.Command {
 					return err
 				}
 			}
-			if err := e.printOrg(o); err != nil || o.Profile != "iot-2" {
-				return err
-			}
-			e.note("Its clients have the limits of Watson's Standard plan, such as ten messages a second from a device.")
-			e.note("List them: keepmq limit list --all devices --org %s; use the server's limits instead: keepmq limit preset installation --org %s", o.ID, o.ID)
-			return nil
+			return e.printOrg(o)
 		})
 	})
 }

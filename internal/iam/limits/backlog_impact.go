@@ -12,7 +12,7 @@ import (
 )
 
 // backlogLimits are the limits that determine the size of a route's backlog.
-var backlogLimits = []string{quota.OrgQueue.String(), quota.OrgQueueBytes.String(), quota.OrgRoutes.String()}
+var backlogLimits = []string{quota.OrgQueue.String(), quota.OrgQueueBytes.String()}
 
 // AffectsBacklogs reports whether a change of the organisation's limits changes what the backlogs of routes may hold.
 func AffectsBacklogs(change map[string]any) bool {
@@ -42,9 +42,10 @@ func BacklogImpact(present client.ListLimit, routes client.ListRoute, change map
 	if err != nil {
 		return nil
 	}
-	messages, bytes := after.RouteBacklog()
-	for _, route := range routes.Items {
-		if s := route.Status; !route.Managed && (s.Lag > messages || s.LagBytes > bytes) {
+	own := slices.DeleteFunc(slices.Clone(routes.Items), func(route client.Route) bool { return route.Managed })
+	messages, bytes := after.RouteBacklog(len(own))
+	for _, route := range own {
+		if s := route.Status; s.Lag > messages || s.LagBytes > bytes {
 			all = append(all, fmt.Sprintf("Route %s has %d waiting messages of %d bytes, and its backlog would hold %d of %d bytes. "+
 				"The oldest would be dropped when the next one arrives.", route.Name, s.Lag, s.LagBytes, messages, bytes))
 		}

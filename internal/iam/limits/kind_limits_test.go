@@ -9,8 +9,6 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
-	"github.com/keepmq/keepmq/internal/storage/sealed"
-	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // rateOf returns how many messages a second somebody may send who connects so.
@@ -29,7 +27,6 @@ func rateOf(t *testing.T, h *iamtest.Held, c auth.Credentials) (int64, error) {
 func TestKindLimits(t *testing.T) {
 	h := iamtest.NewHeld(t)
 	ctx := t.Context()
-	withoutLimits(t, h.World, h.Org)
 	h.NewType(t, h.Org, "gw", records.ClassGateway)
 	gateway := h.NewDevice(t, records.Device{Org: h.Org, Type: "gw", ID: "g", Class: records.ClassGateway})
 	device := h.NewDevice(t, records.Device{Org: h.Org, Type: "t", ID: "limited"})
@@ -87,25 +84,13 @@ func TestKindLimits(t *testing.T) {
 	iamtest.WantCode(t, iamtest.Second(limits.ParseKind("others")), errs.NotFound)
 }
 
-// withoutLimits unsets the limits that a new organisation has.
-func withoutLimits(t *testing.T, w *iamtest.World, org auth.OrgID) {
-	t.Helper()
-	iamtest.Check(t, iamtest.Second(w.Limits.PresetLimits(t.Context(), w.Admin, org, quota.Installation)))
-}
-
-// A new organisation has the limits that its clients had on the Watson IoT Platform, if
-// they speak its topics, from the first connection on and on the record; that of the
-// first start has none.
+// A new organisation has the server's limits, like that of the first start. Watson's apply on request.
 func TestLimitsOfNewOrganisations(t *testing.T) {
 	w := iamtest.NewWorld(t)
 	ctx := t.Context()
 	base := quota.Defaults()
-	for profile, want := range map[string][4]int64{
-		records.ProfileIoT2:  {10, 100, 20, 6000},
-		records.ProfilePlain: {50_000, 50_000, 50_000, 500_000},
-		records.ProfileHome:  {50_000, 50_000, 50_000, 500_000},
-	} {
-		org := w.NewOrg(t, profile)
+	check := func(org auth.OrgID, want [4]int64) {
+		t.Helper()
 		var got [4]int64
 		for i, kind := range []string{limits.OfDevices, limits.OfGateways, limits.OfApplications} {
 			l, err := w.Limits.TypeLimits(ctx, w.Admin, org, kind)
@@ -113,31 +98,25 @@ func TestLimitsOfNewOrganisations(t *testing.T) {
 			holds := l.Effective(base)
 			got[i], got[3] = holds.Get(quota.ClientMessageRate), holds.Get(quota.OrgMessageRate)
 			if queue := holds.Get(quota.ClientQueue); kind == limits.OfDevices && queue != base.Get(quota.ClientQueue) {
-				t.Errorf("%s: the queue of a device has %d messages: one that is away would end the connections of applications", profile, queue)
+				t.Errorf("the queue of a device has %d messages: one that is away would end the connections of applications", queue)
 			}
 		}
 		if got != want {
-			t.Errorf("%s: %v messages a second, want %v", profile, got, want)
+			t.Errorf("%v messages a second, want %v", got, want)
 		}
 	}
+	for _, profile := range []string{records.ProfileIoT2, records.ProfilePlain, records.ProfileHome} {
+		check(w.NewOrg(t, profile), [4]int64{50_000, 50_000, 50_000, 500_000})
+	}
 	org, token := w.Simple(t)
+	iamtest.Check(t, iamtest.Second(w.Limits.PresetLimits(ctx, w.Admin, org, quota.WatsonStandard)))
+	check(org, [4]int64{10, 100, 20, 6000})
 	g, err := w.Verifier.Verify(ctx, iamtest.DeviceLogin(org, "t:d", token))
 	iamtest.Check(t, err)
 	if l := g.Limits(base); l.Get(quota.ClientMessageRate) != 10 || l.Get(quota.ClientInflight) != 10 {
 		t.Errorf("its first device: %v", l.Map())
 	}
-	if err := sealed.Unseal(t.Context(), w.DB); err != nil {
-		t.Fatal(err)
-	}
-	iamtest.Check(t, w.DB.View(store.ForAll(ctx), func(tx *store.Tx) error {
-		var n int
-		err := tx.QueryRowContext(ctx, `SELECT COUNT(*) FROM audit_event WHERE record LIKE '%org.create%' AND record LIKE '%watson-standard%'`).Scan(&n)
-		if n != 2 { // and the one above
-			t.Errorf("%d organisations with it are on the record", n)
-		}
-		return err
-	}))
-	withoutLimits(t, w, org)
+	iamtest.Check(t, iamtest.Second(w.Limits.PresetLimits(ctx, w.Admin, org, quota.Installation)))
 	l, err := w.Limits.TypeLimits(ctx, w.Admin, org, "t")
 	iamtest.Check(t, err)
 	if l != nothingSet {

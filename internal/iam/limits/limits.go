@@ -256,6 +256,28 @@ func PresetLimits(ctx context.Context, tx *store.Tx, org auth.OrgID, name string
 	return nil
 }
 
+// Unset unsets the limits that pick returns, given those that are set. Both are by kind of client, with "" for the organisation.
+func Unset(ctx context.Context, tx *store.Tx, org auth.OrgID, pick func(set map[string]quota.Limits) map[string][]quota.Limit) (err error) {
+	types := map[string]string{"": "", "devices": OfDevices, "gateways": OfGateways, "applications": OfApplications}
+	set := map[string]quota.Limits{}
+	for kind, typ := range types {
+		set[kind], err = readLimits(ctx, tx, iam.LimitKey{Org: org, Type: typ})
+		if err != nil {
+			return err
+		}
+	}
+	for kind, picked := range pick(set) {
+		change := map[string]any{}
+		for _, l := range picked {
+			change[l.String()] = nil
+		}
+		if _, _, err := changeLimits(ctx, tx, iam.LimitKey{Org: org, Type: types[kind]}, change); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (r *Service) setLimits(ctx context.Context, a iam.Actor, k iam.LimitKey, change map[string]any) (Limits, error) {
 	var now Limits
 	err := r.core.Change(iam.ForOrg(ctx, k.Org), a, func(tx *store.Tx) (iam.Effect, error) {

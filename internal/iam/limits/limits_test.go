@@ -76,7 +76,6 @@ func TestLimitsRefused(t *testing.T) {
 	w := iamtest.NewWorld(t)
 	ctx := t.Context()
 	org, _ := w.Simple(t)
-	withoutLimits(t, w, org)
 	p, _ := w.NewApplication(t, org)
 	own := iam.Actor{Principal: p.Principal()}
 	for name, tc := range map[string]struct {
@@ -143,7 +142,6 @@ func TestLimitsGoWithTheirType(t *testing.T) {
 	w := iamtest.NewWorld(t)
 	ctx := t.Context()
 	org := w.NewOrg(t, records.ProfileIoT2)
-	withoutLimits(t, w, org)
 	for range 2 {
 		w.NewType(t, org, "t", records.ClassDevice)
 		l, err := w.Limits.Limits(ctx, org, "t")

@@ -53,7 +53,7 @@ func limitsStep(part, path string) resource.Step {
 	}
 }
 
-// importLimits sets the limits of a part to their exported values. That also clears the limits that a new organisation starts with.
+// importLimits sets the limits of a part to their exported values.
 func importLimits(ctx context.Context, im resource.Importer, part, path string) error {
 	queueFull := quota.ClientQueueFull.String()
 	wanted, refusedByDefault := resource.Object{}, false

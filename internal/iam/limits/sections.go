@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
@@ -31,13 +30,6 @@ func limitSection(s resource.Section, kind string) resource.Section {
 		if kind == "" || !limit.OfOrg() {
 			s.Fields[limit.String()] = limit.About()
 		}
-	}
-	s.Initial = func(profile string) resource.Object {
-		if profile != records.ProfileIoT2 {
-			return nil
-		}
-		preset, _ := quota.Preset(quota.WatsonStandard)
-		return resource.ObjectOf(preset[kind])
 	}
 	s.Impact = func(ctx context.Context, api resource.API, c resource.Change) ([]string, error) {
 		return limitImpact(ctx, api, kind, c)

@@ -9,19 +9,16 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/limits"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/mqtt/quota"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // CreateOrg creates an organisation and the key that its messages are sealed
-// with. The person who does so owns it. One with the topics of the Watson IoT Platform
-// begins with the limits that it had there.
+// with. The person who does so owns it.
 func (r *Service) CreateOrg(ctx context.Context, a iam.Actor, o records.Org) (records.Org, error) {
 	if err := a.MayAdminister(); err != nil {
 		return records.Org{}, err
@@ -64,11 +61,6 @@ func (r *Service) create(ctx context.Context, a iam.Actor, o records.Org, idIsCh
 		}
 		if err := Insert(ctx, r, tx, o); err != nil {
 			return e, err
-		}
-		if o.Profile == records.ProfileIoT2 {
-			if err := limits.PresetLimits(ctx, tx, o.ID, quota.WatsonStandard, e.Detail); err != nil {
-				return e, err
-			}
 		}
 		if a.Principal.Kind != auth.Person {
 			return e, nil

@@ -31,8 +31,12 @@ func (c catalog) Versions(ctx context.Context) (map[delivery.Key]string, error) 
 	if err != nil {
 		return nil, err
 	}
+	routes := map[auth.OrgID]int{}
+	for key := range all {
+		routes[key.Org]++
+	}
 	for key, version := range all {
-		messages, bytes, err := c.backlogLimits(ctx, key.Org)
+		messages, bytes, err := c.backlogLimits(ctx, key.Org, routes[key.Org])
 		if err != nil {
 			return nil, err
 		}
@@ -41,9 +45,9 @@ func (c catalog) Versions(ctx context.Context) (map[delivery.Key]string, error) 
 	return all, nil
 }
 
-func (s *Service) backlogLimits(ctx context.Context, org auth.OrgID) (messages int, bytes int64, err error) {
+func (s *Service) backlogLimits(ctx context.Context, org auth.OrgID, routes int) (messages int, bytes int64, err error) {
 	limits, err := s.cfg.Limits(ctx, org)
-	most, bytes := limits.RouteBacklog()
+	most, bytes := limits.RouteBacklog(routes)
 	return int(most), bytes, err
 }
 
@@ -68,7 +72,7 @@ func (c catalog) Load(ctx context.Context, key delivery.Key) (*delivery.Job, err
 		return nil, err
 	}
 	job := &delivery.Job{Name: r.name, Target: r.Spec.To, Paused: r.paused}
-	job.Queue, job.QueueBytes, err = c.backlogLimits(ctx, key.Org)
+	job.Queue, job.QueueBytes, err = c.backlogLimits(ctx, key.Org, len(all))
 	if err != nil {
 		return nil, err
 	}

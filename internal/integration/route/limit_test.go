@@ -2,6 +2,7 @@ package route
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -9,20 +10,33 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/quota"
 )
 
-func TestRouteLimitCanBeRaised(t *testing.T) {
+// The backlogs of all routes share the organisation's queue limits, and a chosen limit of routes holds.
+func TestManyRoutes(t *testing.T) {
 	f := start(t)
-	for i := range 20 {
+	limits := quota.Defaults().With(quota.OrgQueue, 600)
+	f.limits.Store(&limits)
+	for i := range 21 {
 		f.create(fmt.Sprint("r", i), f.toReceiver("site/#"))
+		if i < 19 {
+			continue
+		}
+		versions, err := catalog{f.Service}.Versions(t.Context())
+		require.OK(t, err)
+		want := map[int]int{20: 30, 21: 20}[len(versions)]
+		for key, version := range versions {
+			job, err := catalog{f.Service}.Load(t.Context(), key)
+			require.OK(t, err)
+			if job.Queue != want || !strings.Contains(version, fmt.Sprint(" ", want, " ")) {
+				t.Fatalf("%d routes with backlogs of %d, and the version %q", len(versions), job.Queue, version)
+			}
+		}
 	}
-	_, err := f.Create(t.Context(), f.owner, ours, "more", f.toReceiver("site/#"))
-	f.refused(err, errs.Conflict, "org.routes")
-	f.limits.Store(new(quota.Defaults().With(quota.OrgRoutes, 50).With(quota.OrgQueue, 1000)))
-	f.create("more", f.toReceiver("site/#"))
 	used, err := f.Count(t.Context(), ours)
 	require.OK(t, err)
-	backlog, _, err := f.backlogLimits(t.Context(), ours)
-	require.OK(t, err)
-	if used != 21 || backlog != 20 {
-		t.Errorf("%d routes with backlogs of %d", used, backlog)
+	if used != 21 {
+		t.Errorf("%d routes", used)
 	}
+	f.limits.Store(new(limits.With(quota.OrgRoutes, 21)))
+	_, err = f.Create(t.Context(), f.owner, ours, "more", f.toReceiver("site/#"))
+	f.refused(err, errs.Conflict, "org.routes")
 }

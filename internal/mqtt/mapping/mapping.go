@@ -18,7 +18,7 @@ import (
 
 // Limits of a mapping.
 const (
-	DefaultRegister = 1000
+	DefaultRegister = MaxRegister
 	MaxRegister     = 1_000_000
 	MinOfflineAfter = 5 * time.Second
 	MaxOfflineAfter = 90 * 24 * time.Hour

@@ -189,7 +189,7 @@ var table = [count]struct {
 	OrgOCSPCertificates: {"org.ocsp_certificates", 200_000, 1, 100_000_000,
 		"certificates of external CAs whose status is followed by OCSP",
 		"a CONNECT with another one is refused"},
-	OrgGatewayDevices: {"org.gateway_devices", 300, 1, 100_000,
+	OrgGatewayDevices: {"org.gateway_devices", 100_000, 1, 100_000,
 		"attached devices up to which one gateway may register more",
 		"the gateway's message for a new device is refused"},
 	OrgGroups: {"org.groups", 10_000, 1, 100_000_000,
@@ -199,8 +199,8 @@ var table = [count]struct {
 	ClientSessionExpiry: {"client.session_expiry", 30 * day, 1, 10 * 365 * day,
 		"seconds that a persistent session is kept without a connection",
 		"the session ends with its subscriptions, and its messages count as dropped"},
-	OrgRoutes: {"org.routes", 20, 1, 1000,
-		"routes; above 20, each route's backlog gets a smaller share of org.queue and org.queue_bytes",
+	OrgRoutes: {"org.routes", 1000, 1, 1000,
+		"routes; with more than 20, each route's backlog gets a smaller share of org.queue and org.queue_bytes",
 		"a new one is refused"},
 }
 

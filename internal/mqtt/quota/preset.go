@@ -8,7 +8,7 @@ import (
 // The presets.
 const (
 	// WatsonStandard is what an organisation had in the Standard plan of the Watson IoT
-	// Platform. Organisations with its topics begin with it. What it said of the queue of
+	// Platform. What it said of the queue of
 	// a device, 50 messages, is left out: under Refuse it would end the connection of an
 	// application before MQTT 5 whenever that sends a command to a device that has been away.
 	WatsonStandard = "watson-standard"

@@ -22,6 +22,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/automation"
 	"github.com/keepmq/keepmq/internal/device/mgmt"
+	"github.com/keepmq/keepmq/internal/iam/formerdefaults"
 	"github.com/keepmq/keepmq/internal/integration/route"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -67,6 +68,7 @@ var steps = []step{
 	{format: 20, what: "the reach of routes", run: func(ctx context.Context, s State) error { return route.ConvertReach(ctx, s.DB) }},
 	{format: 20, what: "the reach of links", run: func(ctx context.Context, s State) error { return dashboard.ConvertReach(ctx, s.DB) }},
 	{format: 20, what: "the reach of automations", run: func(ctx context.Context, s State) error { return automation.ConvertReach(ctx, s.DB) }},
+	{format: 20, what: "former default limits", run: func(ctx context.Context, s State) error { return formerdefaults.Clear(ctx, s.DB) }},
 }
 
 // Run takes all steps. One that fails, as with an organisation's damaged key, does not hold up the others.

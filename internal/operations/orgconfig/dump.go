@@ -89,7 +89,7 @@ func (d *dumper) section(ctx context.Context, k *kind) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		initial := k.Initial != nil && equal(fields, k.Initial(d.profile))
+		initial := k.Initial != nil && equal(fields, k.Initial)
 		if len(fields) > 0 && !initial {
 			content.Content = append(content.Content, k.node(fields))
 		}

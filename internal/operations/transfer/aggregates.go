@@ -1,7 +1,6 @@
 package transfer
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/csv"
@@ -240,29 +239,8 @@ func (a *Archive) withChosenRetention(line object) object {
 
 // formerChoices reads the export's audit log. One that is missing or damaged proves no choice.
 func (a *Archive) formerChoices() (former history.FormerChoices) {
-	f, err := a.files.Open(auditFile)
-	if err != nil {
-		return former
-	}
-	defer f.Close()
-	lines := bufio.NewScanner(f)
-	lines.Buffer(nil, maxLine)
-	for lines.Scan() {
-		if !bytes.Contains(lines.Bytes(), []byte(history.UpdateAction)) {
-			continue
-		}
-		var entry struct {
-			Record struct {
-				Action string
-				Detail map[string]any
-			}
-		}
-		if json.Unmarshal(lines.Bytes(), &entry) == nil && entry.Record.Action == history.UpdateAction {
-			former.Add(entry.Record.Detail)
-		}
-	}
-	if lines.Err() != nil {
-		return history.FormerChoices{}
+	for _, r := range a.auditRecords(history.UpdateAction) {
+		former.Add(r.Detail)
 	}
 	return former
 }

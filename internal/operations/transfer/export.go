@@ -102,7 +102,7 @@ func (e *Exporter) ExportFor(ctx context.Context, org auth.OrgID, moveKey string
 		api: Local(e.API, a), org: "/orgs/" + string(org), zip: zip.NewWriter(w), kept: map[string][]object{},
 		manifest: Manifest{Format: format, Org: string(org), Created: time.Now().UTC().Truncate(time.Second), Lines: map[string]int{}},
 	}
-	x.manifest.ChosenRetention = true
+	x.manifest.ChosenRetention, x.manifest.ChosenLimits = true, true
 	x.manifest.LeftOut, x.manifest.SecretsFor = catalog.LeftOut(), moveKey
 	for _, p := range catalog.Parts {
 		if err := x.writePart(ctx, p); err != nil {

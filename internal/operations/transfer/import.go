@@ -231,7 +231,12 @@ func (im *importer) Run(ctx context.Context, s resource.Step) error {
 
 // Each is Archive.each, with e-mail addresses replaced if the import anonymises.
 func (im *importer) Each(part string, fn func(object) error) error {
+	chosen, err := im.archive.withoutFormerDefaults(part)
+	if err != nil {
+		return err
+	}
 	return im.archive.each(part, func(line object) error {
+		line = chosen(line)
 		if part == "recording" && !im.archive.Manifest.ChosenRetention {
 			line = im.archive.withChosenRetention(line)
 		}

@@ -37,6 +37,8 @@ type Manifest struct {
 
 	// ChosenRetention says that the retention is the owner's. Exports up to release 0.19 have the defaults of their time instead.
 	ChosenRetention bool `json:"chosen_retention,omitempty"`
+	// ChosenLimits says the same of the limits, and of the number of devices that each type registers.
+	ChosenLimits bool `json:"chosen_limits,omitempty"`
 
 	SecretsFor string `json:"secrets_for,omitempty"` // the move key of the server that can open its secrets
 	Secrets    int    `json:"secrets,omitempty"`     // how many holders those are of

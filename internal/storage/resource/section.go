@@ -40,8 +40,8 @@ type Section struct {
 	Fields map[string]string
 	// Defaults has the values of omitted fields, where they are neither zero nor in the API's schema.
 	Defaults Object
-	// Initial returns the setting of a new organisation, if that has more than defaults. A dump leaves it out.
-	Initial func(profile string) Object
+	// Initial is the setting of a new organisation, if that has more than defaults. A dump leaves it out.
+	Initial Object
 
 	// When chooses the items that are configuration; nil: all.
 	When func(answer Object) bool

@@ -33,11 +33,8 @@ var sections = []resource.Section{{
 	Impact: recordingImpact,
 }, {
 	Name: "retention", Path: "/recording", Phase: resource.Data, Permission: "org:write", Omit: "enabled topics mapped_only",
-	Initial: func(string) resource.Object {
-		r := Effective(tsdb.Retention{})
-		return resource.ObjectOf(client.Recording{RawDays: &r.Raw, MinuteDays: &r.Minutes, HourDays: &r.Hours, DayDays: &r.Days})
-	},
-	Check: checkRetention, Impact: retentionImpact,
+	Initial: initialRetention(),
+	Check:   checkRetention, Impact: retentionImpact,
 }, {
 	Name: "channels", Parent: "types", Path: "/channels", Value: "channels", Optional: true, Permission: "type:write",
 	Read: func(_ context.Context, _ resource.API, answer resource.Object) (resource.Object, error) {
@@ -45,6 +42,11 @@ var sections = []resource.Section{{
 	},
 	Check: checkChannels, Normalise: sortChannels, Request: changedChannels,
 }}
+
+func initialRetention() resource.Object {
+	r := Effective(tsdb.Retention{})
+	return resource.ObjectOf(client.Recording{RawDays: &r.Raw, MinuteDays: &r.Minutes, HourDays: &r.Hours, DayDays: &r.Days})
+}
 
 // checkRetention applies no defaults, because a field that is left out would hide how long readings are kept.
 func checkRetention(fields resource.Object) error {

@@ -45,5 +45,5 @@ func (r refusal) explain(typ string, name topic.Name) string {
 		return fmt.Sprintf("%s names a new device with the name of an MQTT user, which the type would confine. "+
 			"It is registered when that user publishes, or with keepmq device create.", where)
 	}
-	return fmt.Sprintf("%s names a device that does not exist. Create it, or run keepmq type set %s --register 1000.", where, typ)
+	return fmt.Sprintf("%s names a device that does not exist. Create it, or let the type register devices with keepmq type set %s --register.", where, typ)
 }

@@ -149,7 +149,7 @@ func (s *server) updateKindLimits(ctx context.Context, actor iam.Actor, in *stru
 
 // LimitPreset names limits that go together.
 type LimitPreset struct {
-	Name string `json:"name" minLength:"1" maxLength:"60" doc:"watson-standard: the limits of the Watson IoT Platform's Standard plan, the default for the profile iot-2. installation: the server's defaults."`
+	Name string `json:"name" minLength:"1" maxLength:"60" doc:"watson-standard: the limits of the Watson IoT Platform's Standard plan. installation: the server's defaults."`
 }
 
 func (s *server) presetLimits(ctx context.Context, actor iam.Actor, in *inOrgBody[LimitPreset]) (*body[list[Limit]], error) {

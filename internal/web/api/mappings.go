@@ -40,7 +40,7 @@ type Mapping struct {
 	OfflineAfter int64  `json:"offline_after_seconds,omitempty" minimum:"0" maximum:"7776000" doc:"A device is offline after this much silence, not when its connection ends."`
 	TimeField    string `json:"time_field,omitempty" doc:"The path of an event's time, with dots, or none for the time of arrival. Default: ts, time or timestamp."`
 
-	Register   *int `json:"register,omitempty" doc:"Unknown devices are registered until the type has this many; 0: none. Default: 1000."`
+	Register   *int `json:"register,omitempty" doc:"Unknown devices are registered until the type has this many; 0: none. Default: 1000000."`
 	KnownOnly  bool `json:"known_only,omitempty" doc:"No devices are registered."`
 	ConvertIDs bool `json:"convert_ids,omitempty" doc:"Makes ids from names that are not valid ones, such as those with blanks."`
 	Confine    bool `json:"confine,omitempty" doc:"Limits each device's own credential to its own topics. Takes the permission rule:write."`

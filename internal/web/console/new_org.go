@@ -9,7 +9,7 @@ import (
 )
 
 const profileHint = "It cannot be changed later. " +
-	"In a new fleet, each device gets fixed topics, history and dashboards at once, and a limit of 10 messages a second. " +
+	"In a new fleet, each device gets fixed topics, history and dashboards at once. " +
 	"Your own topics are for clients that exist, as when you come from Mosquitto. " +
 	"A smart home has the topics and roles of Hemtjänst."
 
