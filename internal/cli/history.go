@@ -194,13 +194,13 @@ func historySet(e *env, verb, short string, enabled *bool) *cobra.Command {
 		in.RawDays, in.MinuteDays = unlessZero(raw), unlessZero(minutes)
 		in.HourDays, in.DayDays = unlessZero(hours), unlessZero(days)
 		losses := retentionLosses(ctx, r, in)
-		if losses != "" && e.asks(*yes) {
+		if losses != "" && !*yes {
 			if err := e.confirmed("Delete "+losses+"?", "nothing was changed"); err != nil {
 				return err
 			}
 		}
 		set, err := r.api().UpdateRecording(ctx, r.org, in)
-		if err == nil && losses != "" && !e.asks(*yes) {
+		if err == nil && losses != "" && *yes {
 			e.note("This deletes %s.", losses)
 		}
 		return answerOf(set, err).print(e, e.printRecording)

@@ -86,7 +86,7 @@ func TestMeaningsRetentionAndDefaultsInFiles(t *testing.T) {
 	x := newTeam(t)
 	for _, line := range []string{
 		"type create meter", "group create g", "type channel meter kwh --scale 0.001 --unit kWh --decimals 0", "type channel meter door --label Door",
-		"history set --raw-days 30", "state set --type meter serial=18446744073709551615 a.b=<1>", "state set --group g env=prod",
+		"history set --raw-days 30 --yes", "state set --type meter serial=18446744073709551615 a.b=<1>", "state set --group g env=prod",
 		"org create Production --profile plain",
 	} {
 		x.run(line, success, "")

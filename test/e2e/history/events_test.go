@@ -66,7 +66,7 @@ func TestDaysFollowTheZone(t *testing.T) {
 	d.Keepmq(`02:00:00\+02:00 .*\n.*02:00:00\+01:00 .*\n.*03:00:00 `, "history", "query", "sensor-1", "n",
 		"--since", "2025-10-26T01:00", "--until", "2025-10-26T04:00", "--step", "1h")
 	d.Keepmq(`2025-10-20 00:00:00 .*\n2025-10-27 00:00:00 `, "history", "query", "sensor-1", "n", "--since", "2025-10-01", "--step", "1w")
-	d.Keepmq("89 days", "history", "set", "--raw-days", "89") // which expires them now
+	d.Keepmq("89 days", "history", "set", "--raw-days", "89", "--yes") // which expires them now
 	d.Keepmq("are kept only as aggregates", "history", "export", "--since", "2025-10-01")
 }
 

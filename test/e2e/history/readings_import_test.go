@@ -100,7 +100,7 @@ func TestImportReportsWhatTheStoreLeavesOut(t *testing.T) {
 
 	old := keepmq.ReadingImport{Device: "sensor-1", Channel: "old", Times: []int64{1_700_000_000_000}, Values: []float64{1}}
 	d.API.Call(http.MethodPost, path, old, nil)
-	d.Keepmq("7 days", "history", "set", "--raw-days", "7")
+	d.Keepmq("7 days", "history", "set", "--raw-days", "7", "--yes")
 	d.API.Call(http.MethodPost, path, old, nil) // repeating a request still succeeds
 	d.Await("the owner is told", func() bool { return strings.Contains(d.Alert(d.Org, "history.input"), "only aggregates are left") })
 

@@ -29,7 +29,7 @@ func TestMoveKeepsAggregatesAndUnits(t *testing.T) {
 	d.Keepmq("are in Wh", "type", "channel", "sensor", "energy", "--unit", "kWh")
 	d.Keepmq(`energy +\d+ Wh `, "history", "list", "sensor-1")
 	d.Keepmq("", "device", "delete", "gone", "--yes")
-	d.Keepmq("for ever", "history", "set", "--raw-days", "10", "--minute-days", "20", "--hour-days", "30")
+	d.Keepmq("for ever", "history", "set", "--raw-days", "10", "--minute-days", "20", "--hour-days", "30", "--yes")
 
 	export := filepath.Join(t.TempDir(), "org.zip")
 	d.Keepmq("Exported", "org", "export", "--out", export)

@@ -113,11 +113,11 @@ func TestShorterRetentionFreesAFullDisk(t *testing.T) {
 		at := first.Add(time.Duration(i) * 20 * time.Second).UTC().Format(time.RFC3339)
 		fmt.Fprintf(&file, "%s,%s:%s,old,%v\n", at, f.Initial.Device.Type, f.Initial.Device.ID, math.Sin(float64(i)))
 	}
-	f.Typed("history set --raw-days 90", "")
+	f.Typed("history set --raw-days 90 --yes", "")
 	f.Keepmq("", "history", "import", f.File("readings.csv", file.String()))
 	f.Server.Stop()
 	f.Start()
-	f.Typed("history set --raw-days 89", "") // which writes the readings into blocks
+	f.Typed("history set --raw-days 89 --yes", "") // which writes the readings into blocks
 	f.Server.Stop()
 	f.Start()
 	tables := func() (bytes int64) {
@@ -133,7 +133,7 @@ func TestShorterRetentionFreesAFullDisk(t *testing.T) {
 		t.Fatalf("the history's tables have only %d bytes", before)
 	}
 	fixture.Fill(t, f.Dir, 0)
-	f.Typed("history set --raw-days 2 --minute-days 2", "")
+	f.Typed("history set --raw-days 2 --minute-days 2 --yes", "")
 	require.Eventually(t, time.Minute, "the tables have shrunk", func() bool { return tables() < before/4 })
 }
 
