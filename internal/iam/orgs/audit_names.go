@@ -16,12 +16,12 @@ import (
 )
 
 // The audit log stores ids. This file gives their names to whoever may read the log, and finds the ids that a name stands for.
-// Both directions use auditNames.of, so a search finds whatever a list shows.
+// Both directions use auditNames.of and auditNames.ofItem, so a search finds whatever a list shows.
 //
 // A person has their present name until they are erased, also after leaving the organisation, and then a pseudonym.
 // A deleted API key has the name that it had last.
 
-// A NamedRecord is an audit record with the names of its people, API keys and organisations. What has none has "".
+// A NamedRecord is an audit record with the names of its people, API keys, organisations and other items. What has none has "".
 type NamedRecord struct {
 	audit.Record
 	OrgName, ActorName, TargetName string
@@ -83,11 +83,12 @@ type auditNames struct {
 	// org is the organisation whose own log is read. It is "" for those who read as administrators of the installation.
 	org    auth.OrgID
 	known  map[auth.Principal]auditName
-	people map[string]bool // see listPeople; nil until then
+	people map[string]bool        // see listPeople; nil until then
+	items  map[[2]string][]string // see ofItem; by noun and id
 }
 
 func newAuditNames(tx *store.Tx, scope audit.Scope) *auditNames {
-	n := &auditNames{tx: tx, known: map[auth.Principal]auditName{}}
+	n := &auditNames{tx: tx, known: map[auth.Principal]auditName{}, items: map[[2]string][]string{}}
 	if !scope.Operation {
 		n.org = scope.Org
 	}
@@ -117,6 +118,9 @@ func (n *auditNames) add(ctx context.Context, r audit.Record) (NamedRecord, erro
 		target, err = n.of(ctx, auth.Principal{Org: r.Org, Kind: auth.Application, ID: r.Target})
 	case safetext.IsUUID(r.Target):
 		target, err = n.ofTargetPerson(ctx, r.Target)
+	}
+	if err == nil && target.name == "" && r.Org == n.org {
+		target.name, err = n.ofOtherTarget(ctx, r)
 	}
 	return NamedRecord{Record: r, OrgName: org.name, ActorName: actor.name, TargetName: target.name, ActorErased: actor.erased}, err
 }
@@ -346,10 +350,15 @@ func (n *auditNames) targetsCalled(ctx context.Context, text string) ([]string, 
 	if err != nil {
 		return nil, err
 	}
-	found, err := n.inLog(ctx, devices, audit.HasTarget)
+	found, err := n.inLog(ctx, n.spellings(devices), audit.HasTarget)
 	if err != nil {
 		return nil, err
 	}
+	items, err := n.itemsCalled(ctx, devices)
+	if err != nil {
+		return nil, err
+	}
+	found = append(found, items...)
 	called, err := n.called(ctx, text)
 	for _, p := range called {
 		if p.Kind == auth.AnyKind {

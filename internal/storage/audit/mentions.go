@@ -55,3 +55,9 @@ func LastDetail(ctx context.Context, tx *store.Tx, org auth.OrgID, action, targe
 	}
 	return text, nil
 }
+
+// EachAbout calls fn with each record of an action on a target, oldest first.
+func EachAbout(ctx context.Context, tx *store.Tx, org auth.OrgID, action, target string, fn func(Record) error) error {
+	const q = `SELECT seq FROM audit_search WHERE org = $1 AND target = $2 AND action || '' = $3 ORDER BY at, seq`
+	return errs.While("search the audit log", eachFound(ctx, tx, fn, q, org, targetTerm(tx, target), action))
+}
