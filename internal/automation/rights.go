@@ -170,11 +170,11 @@ func ConvertReach(ctx context.Context, db store.DB) error {
 }
 
 func (x *record) checkGroup(ctx context.Context, tx *store.Tx) error {
-	group, err := records.ReadGroup(ctx, tx, x.org, x.Group)
-	if err != nil && !isRefusal(err) {
+	isGone, err := records.GroupIsGone(ctx, tx, x.org, x.Group, x.GroupCreated)
+	if err != nil {
 		return err
 	}
-	if err != nil || group.Created.UnixMicro() != x.GroupCreated {
+	if isGone {
 		return errs.E(errs.Conflict, "its group %q was deleted; to use a new one of that name, save the unchanged automation again", x.Group)
 	}
 	return nil

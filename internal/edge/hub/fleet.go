@@ -126,11 +126,11 @@ func readFleets(ctx context.Context, tx *store.Tx, org auth.OrgID) ([]fleet, err
 			return nil, err
 		}
 		if f.settings.Group != "" {
-			created, err := records.GroupCreated(ctx, tx, org, f.settings.Group)
+			isGone, err := records.GroupIsGone(ctx, tx, org, f.settings.Group, f.groupCreated)
 			if err != nil {
 				return nil, err
 			}
-			f.groupExists = created == f.groupCreated
+			f.groupExists = !isGone
 		}
 	}
 	slices.SortFunc(all, byPrecedence)

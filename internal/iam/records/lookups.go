@@ -73,12 +73,6 @@ func GroupExists(ctx context.Context, tx *store.Tx, org auth.OrgID, group string
 	return exists(ctx, tx, `SELECT 1 FROM resource_group WHERE org = $1 AND id = $2`, org, group)
 }
 
-// GroupCreated returns when a group was created, in microseconds, or 0 if there is none.
-func GroupCreated(ctx context.Context, tx *store.Tx, org auth.OrgID, group string) (int64, error) {
-	const q = `SELECT COALESCE(MAX(created_at), 0) FROM resource_group WHERE org = $1 AND id = $2 AND state <> 'deleting'`
-	return store.Value[int64](ctx, tx, q, org, group)
-}
-
 // DeviceMatches reports whether a device exists, has the type and is in the group; "" stands
 // for any. A type or group created after asOf is not the one meant, and matches nothing.
 func DeviceMatches(ctx context.Context, tx *store.Tx, device auth.Principal, wantType, group string, asOf time.Time) (bool, error) {

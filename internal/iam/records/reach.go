@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -18,12 +17,12 @@ func NewReach(ctx context.Context, tx *store.Tx, org auth.OrgID, held rbac.Held)
 	for _, part := range held {
 		reach.Parts = append(reach.Parts, iam.ReachPart{Permissions: part.Set.String(), Limited: part.Limited, Groups: part.Groups})
 		for _, name := range part.Groups {
-			group, err := ReadGroup(ctx, tx, org, name)
-			if err != nil && errs.CodeOf(err) != errs.NotFound {
+			created, err := GroupCreated(ctx, tx, org, name)
+			if err != nil {
 				return nil, err
 			}
-			if err == nil {
-				reach.Groups[name] = group.Created.UnixMicro()
+			if created != 0 {
+				reach.Groups[name] = created
 			}
 		}
 	}
@@ -34,11 +33,11 @@ func NewReach(ctx context.Context, tx *store.Tx, org auth.OrgID, held rbac.Held)
 func RightsOfReach(ctx context.Context, tx *store.Tx, org auth.OrgID, reach *iam.Reach) (rbac.Held, error) {
 	present := map[string]bool{}
 	for name, created := range reach.Groups {
-		group, err := ReadGroup(ctx, tx, org, name)
-		if err != nil && errs.CodeOf(err) != errs.NotFound {
+		isGone, err := GroupIsGone(ctx, tx, org, name, created)
+		if err != nil {
 			return nil, err
 		}
-		present[name] = err == nil && group.State != GroupDeleting && group.Created.UnixMicro() == created
+		present[name] = !isGone
 	}
 	held := reach.Held()
 	for i := range held {

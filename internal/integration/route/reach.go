@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"reflect"
 	"slices"
 
@@ -71,6 +72,26 @@ func (r *record) devices() Devices {
 	return devicesIn(r.Owner.Reach.Held())
 }
 
+// groupProblem describes a group of the route that is gone and how to fix that, or returns "". The route must wait then,
+// because it would leave out the messages of that group's devices.
+func (s *Service) groupProblem(ctx context.Context, r *record) (string, error) {
+	ctx = iam.ForOrg(ctx, r.key.Org)
+	for _, group := range r.devices().Groups {
+		created, isBound := r.Owner.Reach.Groups[group]
+		if !isBound {
+			continue
+		}
+		isGone, err := store.Read(ctx, s.cfg.DB, func(tx *store.Tx) (bool, error) { return records.GroupIsGone(ctx, tx, r.key.Org, group, created) })
+		if err != nil {
+			return "", err
+		}
+		if isGone {
+			return fmt.Sprintf("its group %q was deleted; choose its groups with keepmq route set %s --group GROUP, and change nothing else", group, r.name), nil
+		}
+	}
+	return "", nil
+}
+
 // needs returns the permissions without which a route would leave out or fail some of its messages.
 func (p *plan) needs(table *mapping.Table) (needs rbac.Set) {
 	if p.topic != nil {
@@ -128,6 +149,16 @@ func (s *Service) ownerAfter(ctx context.Context, a iam.Actor, r *record, before
 	devices, permissions := devicesIn(held), held.Set()
 	editor.Reach = r.Owner.Reach
 	namesDevices := change.Devices != nil && !change.Devices.equal(devices)
+	problem, err := s.groupProblem(ctx, r)
+	if err != nil {
+		return editor, err
+	}
+	if problem != "" { // a form repeats the names of the groups, so those choose later groups only if nothing else changes
+		namesDevices = change.Devices != nil && (!change.Devices.equal(r.devices()) || reflect.DeepEqual(before.spec, after.spec))
+		if !namesDevices {
+			return editor, errs.E(errs.Conflict, "groups: %s", problem)
+		}
+	}
 	if namesDevices {
 		devices = *change.Devices
 	}

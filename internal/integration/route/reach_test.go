@@ -76,12 +76,13 @@ func TestNoEditWidensARoute(t *testing.T) {
 
 	require.OK(t, f.registry.Devices.DeleteGroup(ctx, root, ours, "hall"))
 	f.createHall("m2")
-	f.publish(meter2, "0")
-	f.await("out", idle)
-	require.Value(f.Update(ctx, admin, ours, "out", Change{Devices: &Devices{}}))
 	f.publish(meter2, "4")
+	f.await("out", in(delivery.Denied))
+	f.has("1", "2", "3")
+	require.Value(f.Update(ctx, admin, ours, "out", Change{Devices: &Devices{}}))
+	f.publish(meter2, "5")
 	f.await("out", idle)
-	f.has("1", "2", "3", "4")
+	f.has("1", "2", "3", "4", "5")
 }
 
 func TestRouteWaitsWhileItsOwnerHasFewerDevices(t *testing.T) {
@@ -111,4 +112,21 @@ func TestRouteOfUnknownReachNeedsAChoice(t *testing.T) {
 	_, err := f.Update(ctx, heir, ours, "out", Change{})
 	f.refused(err, errs.Conflict, "--limited=false")
 	require.Value(f.Update(ctx, heir, ours, "out", Change{Devices: &Devices{}}))
+}
+
+func TestRouteWaitsWhileItsGroupIsGone(t *testing.T) {
+	f, ctx := start(t), t.Context()
+	f.withHall()
+	spec := f.toReceiver("site/#")
+	spec.Devices = NamedDevices(nil, []string{"hall"})
+	f.create("out", spec)
+	require.OK(t, f.registry.Devices.DeleteGroup(ctx, root, ours, "hall"))
+	f.publish(meter1, "1")
+	f.await("out", in(delivery.Denied))
+	f.createHall("m1")
+	f.publish(meter1, "2")
+	f.await("out", in(delivery.Denied))
+	require.Value(f.Update(ctx, f.owner, ours, "out", Change{Devices: spec.Devices}))
+	f.await("out", idle)
+	f.has("1", "2")
 }

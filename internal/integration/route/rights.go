@@ -45,6 +45,9 @@ const ownerGone = "its owner no longer belongs to the organisation"
 // ownerRights returns the rights of a route, or errs.Denied if it must not run.
 func (s *Service) ownerRights(ctx context.Context, route *record, p *plan) (*rights, error) {
 	problem, err := s.ownerProblem(ctx, route)
+	if err == nil && problem == "" {
+		problem, err = s.groupProblem(ctx, route)
+	}
 	if err != nil {
 		return nil, outage.Wrap(err)
 	}

@@ -92,6 +92,8 @@ var rules = []About{
 		"The route's page shows its last error. Repair the destination, or raise the limits org.queue and org.queue_bytes."},
 	{"automation.stopped", Event, "An automation has lost its owner or its alarm rule", High, ResponsibleMember, "/automations",
 		"Resume it to take it over, give it another rule, or delete it."},
+	{"rule.stopped", Condition, "An alarm rule has lost its group", High, OwnersByDefault, "/alarms",
+		"Give the rule another group, or delete it. To use a new group of the same name, save the rule unchanged."},
 	{"member.lapsed", Condition, "API keys, links, routes or automations have stopped with their owner's membership", High, ResponsibleMember, "/members",
 		"Restore the membership, or remove the member and take over what they own."},
 	{"member.narrowed", Event, "API keys, links, routes or automations have lost rights with their owner's role", High, ResponsibleMember, "/members",

@@ -14,7 +14,7 @@ func TestEveryRuleIsExplained(t *testing.T) {
 		"../../operations/backup/held.go", "expiry.go", "../../automation/alarms.go", "../../automation/run.go", "sign_in_providers.go",
 		"../../web/api/leavers.go", "clones.go", "drops.go", "memberships.go", "trouble.go", "../../services/build.go", "../../services/limits.go", "../../server/node/cluster_alert.go",
 		"../../integration/route/delivery/alerts.go", "../../operations/keys/watch.go", "../../telemetry/history/recorder.go",
-		"../../telemetry/history/room.go", "../../iam/access/owner_alerts.go",
+		"../../telemetry/history/room.go", "../../iam/access/owner_alerts.go", "../../telemetry/alarm/group.go",
 		"../../integration/route/delivery/stop.go", "../../integration/route/delivery/commits.go"} {
 		b, err := os.ReadFile(file)
 		must(t, err)

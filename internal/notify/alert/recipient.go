@@ -182,11 +182,11 @@ func (s *Service) problem(c *Contact) string {
 
 func (r *Recipient) findGroups(ctx context.Context, tx *store.Tx) error {
 	for _, id := range r.Groups {
-		group, err := records.ReadGroup(ctx, tx, r.Org, id)
-		if err != nil && errs.CodeOf(err) != errs.NotFound {
+		isGone, err := records.GroupIsGone(ctx, tx, r.Org, id, r.groupsCreated[id])
+		if err != nil {
 			return err
 		}
-		if err != nil || group.State == records.GroupDeleting || group.Created.UnixMicro() != r.groupsCreated[id] {
+		if isGone {
 			r.Warning = "its group " + id + " was deleted; a new one with that id counts once you choose the contact's groups again"
 			continue
 		}

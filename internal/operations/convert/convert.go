@@ -69,6 +69,8 @@ var steps = []step{
 	{format: 20, what: "the reach of links", run: func(ctx context.Context, s State) error { return dashboard.ConvertReach(ctx, s.DB) }},
 	{format: 20, what: "the reach of automations", run: func(ctx context.Context, s State) error { return automation.ConvertReach(ctx, s.DB) }},
 	{format: 20, what: "former default limits", run: func(ctx context.Context, s State) error { return formerdefaults.Clear(ctx, s.DB) }},
+	{format: 20, what: "the groups of alarm rules", run: func(ctx context.Context, s State) error { return alarm.ConvertGroups(ctx, s.DB) }},
+	{format: 20, what: "the groups of panels", run: func(ctx context.Context, s State) error { return dashboard.ConvertGroups(ctx, s.DB) }},
 }
 
 // Run takes all steps. One that fails, as with an organisation's damaged key, does not hold up the others.

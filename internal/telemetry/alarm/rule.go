@@ -37,6 +37,8 @@ type Rule struct {
 	Created    time.Time      `json:"created"`
 	Changed    time.Time      `json:"changed,omitzero"`
 	Policy
+	// GroupCreated binds the rule to one group; see records.GroupIsGone. It is 0 in a rule that is not saved.
+	GroupCreated int64 `json:"group_created,omitempty"`
 	// Retired says that the history of Source was deleted, so its silence counts only after a new reading.
 	Retired bool `json:"retired,omitempty"`
 	// Warning says why the rule cannot raise an alarm as things are.

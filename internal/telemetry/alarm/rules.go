@@ -165,6 +165,9 @@ func (s *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, r Rul
 	if err := s.prepare(ctx, a, reader, &r, Rule{}); err != nil {
 		return r, err
 	}
+	if err := r.bindGroup(ctx, store.Assuming(s.DB), org); err != nil {
+		return r, err
+	}
 	if !reader.Enabled {
 		return r, errs.E(errs.Conflict, "alarms watch the history, which is off in this organisation; "+
 			`run keepmq history enable first, or add "history: {enabled: true}" to a configuration file`)
@@ -210,6 +213,10 @@ func (s *Service) Update(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 		if err != nil {
 			return err
 		}
+		before, err := json.Marshal(old) // edit may change what the two share
+		if err != nil {
+			return err
+		}
 		r = old
 		edit(&r)
 		if err := s.prepare(ctx, a, reader, &r, old); err != nil {
@@ -217,6 +224,9 @@ func (s *Service) Update(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 		}
 		r.Name, r.Created, r.Changed = old.Name, old.Created, s.now().UTC()
 		r.Retired = old.Retired && r.Source == old.Source && r.Channel == old.Channel
+		if err := s.bindEdited(ctx, org, &r, old, before); err != nil {
+			return err
+		}
 		text, err := json.Marshal(r)
 		if err != nil {
 			return err
@@ -227,6 +237,11 @@ func (s *Service) Update(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 			}
 			if r.Channel != old.Channel || !slices.Equal(r.kinds(), old.kinds()) {
 				if err := s.clearRule(ctx, tx, org, old, reasonEdited); err != nil {
+					return err
+				}
+			}
+			if r.GroupCreated != old.GroupCreated {
+				if err := s.resolveStopped(ctx, tx, org, old); err != nil {
 					return err
 				}
 			}
@@ -262,6 +277,9 @@ func (s *Service) Delete(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 				return err
 			}
 			if err := s.clearRule(ctx, tx, org, r, reasonRuleDeleted); err != nil {
+				return err
+			}
+			if err := s.resolveStopped(ctx, tx, org, r); err != nil {
 				return err
 			}
 			return a.Record(ctx, tx, org, "alarm.delete", name, nil)

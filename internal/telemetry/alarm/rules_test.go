@@ -147,7 +147,7 @@ func TestRuleForAGroup(t *testing.T) {
 	w.pass(3)
 	w.send("fridge:a", 21)
 	w.want("fridge:a cleared", "fridge:b cleared")
-	if got := require.Value(w.Rules(ctx, w.admin, w.org))[0].Warning; !strings.Contains(got, `there is no group "hall"`) {
+	if got := require.Value(w.Rules(ctx, w.admin, w.org))[0].Warning; !strings.Contains(got, `its group "hall" was deleted`) {
 		t.Errorf("warning: %q", got)
 	}
 	w.edit(func(r *Rule) { r.Severity = alert.High })

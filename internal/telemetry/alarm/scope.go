@@ -54,6 +54,9 @@ func (r *Rule) selects(source string, members *devices.Matcher) bool {
 
 // membersAmong returns those of the sources that are devices, are in the rule's group and meet its Where.
 func (r *Rule) membersAmong(ctx context.Context, tx *store.Tx, org auth.OrgID, sources []string) (*devices.Matcher, error) {
+	if isGone, err := r.groupIsGone(ctx, tx, org); err != nil || isGone {
+		return noMembers(), err
+	}
 	selection, err := devices.WholeOrg(org).Select(ctx, tx, selector.Selector{Where: r.Where})
 	if err != nil {
 		return nil, err
@@ -63,7 +66,7 @@ func (r *Rule) membersAmong(ctx context.Context, tx *store.Tx, org auth.OrgID, s
 	return &devices.Matcher{Within: []nameset.Union{{nameset.Of(records.JoinNames(names)...)}}}, err
 }
 
-// members returns the devices of a rule's group and Where. A group that does not exist has none.
+// members returns the devices of a rule's group and Where. A group that is gone has none.
 // A group that is still being filled has none either, and then complete is false.
 func (s *Service) members(ctx context.Context, org auth.OrgID, r *Rule) (_ *devices.Matcher, complete bool, err error) {
 	if !r.hasMembers() {
@@ -71,10 +74,18 @@ func (s *Service) members(ctx context.Context, org auth.OrgID, r *Rule) (_ *devi
 	}
 	m, err := s.Devices.Matcher(ctx, devices.WholeOrg(org), selector.Selector{Group: r.Group, Where: r.Where})
 	if code := errs.CodeOf(err); code == errs.NotFound || code == errs.Conflict {
-		return &devices.Matcher{Within: []nameset.Union{{nameset.Set{}}}}, code == errs.NotFound, nil
+		return noMembers(), code == errs.NotFound, nil
 	}
-	return &m, true, err
+	if err != nil {
+		return nil, false, err
+	}
+	if isGone, err := r.groupIsGone(ctx, s.DB, org); err != nil || isGone { // asked last, so that m is not of a later group
+		return noMembers(), true, err
+	}
+	return &m, true, nil
 }
+
+func noMembers() *devices.Matcher { return &devices.Matcher{Within: []nameset.Union{{nameset.Set{}}}} }
 
 // followMembers updates a rule for the devices that have joined or left it.
 func (s *Service) followMembers(ctx context.Context, b *board, r *running) error {

@@ -63,9 +63,19 @@ func (s *Service) RuleSelector(ctx context.Context, a iam.Actor, org auth.OrgID,
 		return selector.Selector{}, err
 	}
 	r, err := s.ruleWithinReach(ctx, a, org, reach, name)
+	if err != nil {
+		return selector.Selector{}, err
+	}
+	isGone, err := r.groupIsGone(ctx, s.DB, org)
+	if err != nil {
+		return selector.Selector{}, err
+	}
+	if isGone {
+		r.Group = records.GoneGroupName(r.Group)
+	}
 	x := selector.Selector{Type: r.Type, Group: r.Group, Where: r.Where}
 	if r.Source != "" {
 		x.Devices = []records.DeviceName{records.SplitName(r.Source)}
 	}
-	return x, err
+	return x, nil
 }

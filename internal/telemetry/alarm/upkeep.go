@@ -73,7 +73,8 @@ func (s *Service) maintain(ctx context.Context, b *board) error {
 		return failed
 	}
 	_, err := s.Standing(ctx, b.org) // so that no page has to read it
-	err = errors.Join(err, b.upkeep.members.run(s.now(), refreshEvery, 2, func() error { return eachRule(s.followMembers) }))
+	follow := func() error { return errors.Join(eachRule(s.followMembers), eachRule(s.followGroup)) }
+	err = errors.Join(err, b.upkeep.members.run(s.now(), refreshEvery, 2, follow))
 	err = errors.Join(err, eachRule(s.loadRest))
 	err = errors.Join(err, s.judgeLate(ctx, b))
 	for _, c := range cleanups {

@@ -62,7 +62,7 @@ func (s *Service) warning(ctx context.Context, reader *history.Reader, r Rule, t
 	if r.Source != "" && !reader.Covers(r.Source) {
 		return "history does not record this topic; keepmq history enable --topic sets the topics", nil
 	}
-	if problem, err := s.missingScope(ctx, reader.Org(), r); err != nil || problem != "" {
+	if problem, err := s.scopeProblem(ctx, reader.Org(), r); err != nil || problem != "" {
 		return problem, err
 	}
 	channels, err := s.sample(ctx, reader, r, r.Channel, maxSampled)

@@ -113,7 +113,7 @@ func (c *caller) selection(s PanelSource) history.Selection {
 	case c.where != "":
 		selection.Where = c.where
 	}
-	for _, group := range []string{s.Group, c.group} {
+	for _, group := range []string{s.selectedGroup(), c.group} {
 		if group != "" {
 			selection.Groups = append(selection.Groups, group)
 		}
@@ -129,7 +129,7 @@ func (c *caller) selectSources(ctx context.Context, s PanelSource, limit int) ([
 		}
 		s.Device = c.device
 	}
-	key := selectionKey{s.Device, s.Type, s.Group, s.Where, limit}
+	key := selectionKey{s.Device, s.Type, s.selectedGroup(), s.Where, limit}
 	if found, ok := c.selected[key]; ok {
 		return found, nil
 	}

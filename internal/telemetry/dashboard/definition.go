@@ -155,6 +155,8 @@ type PanelSource struct {
 	Combine string `json:"combine,omitempty" doc:"Makes one value of all devices: mean, sum, min, max or count. top and bottom rank them."`
 	Limit   int    `json:"limit,omitempty" doc:"How many devices top or bottom shows. 0: ten."`
 	Where   string `json:"where,omitempty" doc:"A condition that the devices meet, as in a list of devices."`
+
+	goneGroup string // Group, if the dashboard was read after the group that it is bound to was deleted
 }
 
 // namesDevices reports whether s chooses devices by itself.

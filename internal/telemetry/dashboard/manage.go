@@ -173,6 +173,7 @@ func (s *Service) Update(ctx context.Context, a iam.Actor, org auth.OrgID, id st
 		if err := s.checkLinksAllowChange(ctx, tx, c, d); err != nil {
 			return err
 		}
+		d.groupsCreated, d.rebinds = now.groupsCreated, d.equal(now)
 		if err := s.write(ctx, tx, org, d); err != nil {
 			return err
 		}

@@ -41,7 +41,9 @@ type Dashboard struct {
 	Version    int64 // counts its changes; 0: it is not stored
 	Editable   bool  // the caller may change it
 
-	person string // of a private one
+	person        string           // of a private one
+	groupsCreated map[string]int64 // of the groups that its panels are bound to
+	rebinds       bool             // it is being saved unchanged
 }
 
 func noDashboard(id string) error {
@@ -62,9 +64,11 @@ func readDashboards(ctx context.Context, tx *store.Tx, org auth.OrgID, condition
 			return err
 		}
 		if len(all) == 0 || all[len(all)-1].ID != d.ID {
-			if err := json.Unmarshal([]byte(content), &d.Definition); err != nil {
+			stored := storedContent{Definition: &d.Definition}
+			if err := json.Unmarshal([]byte(content), &stored); err != nil {
 				return err
 			}
+			d.groupsCreated = stored.GroupsCreated
 			all = append(all, d)
 		}
 		if group != "" {
@@ -73,7 +77,15 @@ func readDashboards(ctx context.Context, tx *store.Tx, org auth.OrgID, condition
 		}
 		return nil
 	}, fmt.Sprintf(query, condition), append([]any{org}, args...)...)
-	return all, errs.While("read dashboards", err)
+	if err != nil {
+		return nil, fmt.Errorf("read dashboards: %w", err)
+	}
+	for i := range all {
+		if err := all[i].markGoneGroups(ctx, tx, org); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
 }
 
 func readDashboard(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (Dashboard, error) {
@@ -129,7 +141,11 @@ func (s *Service) write(ctx context.Context, tx *store.Tx, org auth.OrgID, d Das
 	if err := checkRoom(ctx, tx, org, d); err != nil {
 		return err
 	}
-	content, err := json.Marshal(d.Definition)
+	bound, err := d.bindGroups(ctx, tx, org)
+	if err != nil {
+		return err
+	}
+	content, err := json.Marshal(storedContent{&d.Definition, bound})
 	if err != nil {
 		return fmt.Errorf("encode dashboard: %w", err)
 	}
