@@ -316,7 +316,7 @@ type AuditEvent struct {
 	Redacted   bool           `json:"redacted,omitzero"`  // A deleted person's data was removed from it.
 	Request    string         `json:"request,omitzero"`   // The X-Request-Id of the request.
 	Target     string         `json:"target,omitzero"`
-	TargetName string         `json:"target_name,omitzero"` // The name of the target, if that is a person, an API key or the organisation.
+	TargetName string         `json:"target_name,omitzero"` // The name of the target, if target is an id or another spelling.
 	Time       time.Time      `json:"time"`
 }
 
@@ -3590,6 +3590,7 @@ type NewHandover struct {
 	DryRun          bool           `json:"dry_run,omitzero"`          // Say what would happen, and change nothing.
 	From            []string       `json:"from,omitzero"`             // The former customer's groups. Default: the only group that the device was put into by hand.
 	KeepCredentials bool           `json:"keep_credentials,omitzero"` // Keep them. One of the two is required if a customer may have issued them.
+	KeepSending     bool           `json:"keep_sending,omitzero"`     // Required while an alarm rule, a report, a route or the like names the device.
 	Metadata        map[string]any `json:"metadata,omitzero"`         // A merge patch for the device's metadata, for groups with conditions.
 	NewCredentials  bool           `json:"new_credentials,omitzero"`  // Replace its token, and end its certificates and enrolment tokens.
 	To              string         `json:"to"`                        // The next customer's group.

@@ -151,7 +151,7 @@ func usesOf(targets func(*record) []string) resource.UsesFunc {
 		for _, x := range found {
 			dependent := resource.Dependent{Noun: "automation", Name: x.Name, Section: "automations", Read: seeAllPermissions.String(), Owner: x.ownerName()}
 			if x.Report != "" {
-				dependent.Noun = "report"
+				dependent.Noun, dependent.Sends = "report", true
 			}
 			for _, target := range targets(&x) {
 				for _, typ := range x.targetTypes() {

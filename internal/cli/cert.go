@@ -277,7 +277,7 @@ func certRevoke(e *env) *cobra.Command {
 	c.Long = "It shows the number of certificates and asks first. REASON is key-compromise, superseded, cessation,\n" +
 		"affiliation-changed, privilege-withdrawn or unspecified; others read it in revocation lists. An authority\n" +
 		"is named by its key identifier (openssl x509 -ext authorityKeyIdentifier). A device or user\n" +
-		"that is revoked for key-compromise counts as stolen, and also loses its tokens and enrolment tokens."
+		"whose certificate is revoked for key-compromise counts as stolen, and loses all its certificates and tokens."
 	c.Example = "  keepmq cert revoke --device pump:p-7 --reason key-compromise"
 	f := c.Flags()
 	f.StringVar(&in.Serial, "serial", "", "this certificate, by its serial number")
@@ -322,7 +322,7 @@ func certRevoke(e *env) *cobra.Command {
 			}
 			what := fmt.Sprintf("%d certificates of %d devices", h.Certificates, h.Devices)
 			if h.Tokens {
-				what += ", and all tokens of " + first(in.Device, in.User)
+				what += ", and all tokens of " + first(in.Device, in.User, "its holder")
 			}
 			if *dryRun {
 				e.notePlace()
@@ -340,8 +340,8 @@ func certRevoke(e *env) *cobra.Command {
 			if single && h.Certificates == 0 {
 				e.note("That certificate was revoked before in this organisation.")
 			}
-			if single && in.Reason == "key-compromise" {
-				e.note("Its holder's other certificates stay valid, even with the same key, and so does its token. To revoke them all, use --device or --user.")
+			if single && in.Reason == "key-compromise" && !h.Tokens {
+				e.note("No client is known to have that as a valid certificate, so no other secret has ended. For those, use --device or --user.")
 			}
 			if in.Reason == "key-compromise" && (single || in.Device != "") {
 				e.note("A device whose key is blocked needs a new key to enrol again.")

@@ -27,6 +27,7 @@ func deviceHandover(e *env) *cobra.Command {
 	c.Flags().BoolVar(&in.NewCredentials, "new-credentials", false, "replace its token, and end its certificates and enrolment tokens")
 	c.Flags().BoolVar(&in.KeepCredentials, "keep-credentials", false, "keep its token and certificates, even if the former customer has issued them")
 	c.MarkFlagsMutuallyExclusive("new-credentials", "keep-credentials")
+	c.Flags().BoolVar(&in.KeepSending, "keep-sending", false, "let the alarm rules, reports, routes and links that name it go on sending its data")
 	c.Flags().BoolVar(&in.DryRun, "dry-run", false, "say what would happen, and change nothing")
 	yes := yesFlag(c)
 	_ = c.MarkFlagRequired("to") // the flag exists

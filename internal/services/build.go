@@ -20,6 +20,7 @@ import (
 	"github.com/keepmq/keepmq/internal/edge/hub"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/applications"
+	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/branding"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/selector"
@@ -110,6 +111,7 @@ func (s *Set) Open(ctx context.Context, p Process) error {
 	s.Registry.Access.AddBelongings(
 		s.Dashboards.Belongings(), s.Routes.Belongings(), s.Automations.Belongings(), s.Commands.Belongings(), s.Jobs.Belongings(),
 		s.Artifacts.Belongings(), s.Alerts.Belongings(), s.Forwarding.Belongings(), s.Routes.ChosenAddresses(),
+		s.Registry.Logins.Belongings(), authorities.Belongings(),
 	)
 	return s.LocalNetworks.Load(ctx)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -38,10 +39,10 @@ func AddressChoosers(ctx context.Context, tx *store.Tx, org auth.OrgID, kinds ..
 	for _, r := range changes {
 		address := loggedAddress(r)
 		moved, isStated := r.Detail[Readdressed].(bool)
-		if !isStated { // a creation, or a record from before updates had that field
+		if !isStated { // a record from before updates had that field
 			moved = address != "" && address != addresses[r.Target]
 		}
-		if moved {
+		if moved || strings.HasSuffix(r.Action, ".create") {
 			choosers[r.Target] = records.ParseLogged(r.Actor)
 		}
 		if address != "" {
@@ -63,7 +64,27 @@ func loggedAddress(r audit.Record) string {
 }
 
 // Sender returns the belonging for an item whose address was chosen by chooser, who is one of o.
+// List an item that is paused or disabled too, since anybody may start it again.
 func (o Owners) Sender(kind, id, name string, chooser auth.Principal) Belonging {
 	return Belonging{Kind: kind, ID: id, Name: name, Owner: chooser, Seen: true, SeenBy: o.MemberOf(chooser), Secret: true, Sends: true,
 		Note: "it sends data to an address that they chose"}
+}
+
+// Admitters returns the belongings for those of some named items of one kind whose address one of o has chosen, and through which clients log in.
+func (o Owners) Admitters(ctx context.Context, tx *store.Tx, org auth.OrgID, kind string, names []string) (chosen []Belonging, _ error) {
+	if len(names) == 0 {
+		return nil, nil
+	}
+	choosers, err := AddressChoosers(ctx, tx, org, kind)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		if o.Has(choosers[name]) {
+			b := o.Sender(kind, name, name, choosers[name])
+			b.Admits, b.Note = true, "they chose whom it trusts to let clients in; once disabled, those clients stay out"
+			chosen = append(chosen, b)
+		}
+	}
+	return chosen, nil
 }

@@ -37,9 +37,13 @@ type Belonging struct {
 	InDevices bool
 	// Sends is set only with Seen and Secret. It sends data to an address that the member chose, and its Handler.Renew disables it.
 	Sends bool
-	Idle  bool   // somebody has disabled or paused it
-	Ends  string // why it cannot be handed over, or ""
-	Note  string // what else to know before deciding
+	// OfOwned is set only with Sends. The member owns the item too, so its address matters only if the item is handed over.
+	OfOwned bool
+	// Admits is set only with Sends. Clients log in through it, so disabling it takes a choice that says so.
+	Admits bool
+	Idle   bool   // somebody has disabled or paused it
+	Ends   string // why it cannot be handed over, or ""
+	Note   string // what else to know before deciding
 
 	// Uses are the permissions that affect what it does. Needs are the permissions without which it cannot work at all.
 	Uses, Needs rbac.Set
@@ -49,14 +53,24 @@ type Belonging struct {
 }
 
 // Item returns the name by which a request refers to b.
-func (b Belonging) Item() string { return b.Kind + ":" + b.ID }
+func (b Belonging) Item() string {
+	if b.OfOwned {
+		return b.Kind + "-address:" + b.ID
+	}
+	return b.Kind + ":" + b.ID
+}
+
+// Outlasts reports whether b is known to go on working for a member whose membership ends without a hand-over.
+func (b Belonging) Outlasts() bool { return b.Seen && !b.Unsure && !b.OfOwned }
 
 // IsKey reports whether b is an API key, and so can own other belongings.
-func (b Belonging) IsKey() bool { return b.Kind == KindKey || b.Kind == KindBridge }
+func (b Belonging) IsKey() bool { return (b.Kind == KindKey || b.Kind == KindBridge) && !b.Sends }
 
 // String names b in a sentence.
 func (b Belonging) String() string {
 	switch {
+	case b.OfOwned:
+		return "the address of " + b.noun() + " " + safetext.Quote(b.Name)
 	case b.Name == "":
 		return b.noun() + " " + b.ID
 	case b.Kind == KindKey:
@@ -152,6 +166,13 @@ func (r *Guard) BelongingsOf(ctx context.Context, tx *store.Tx, org auth.OrgID, 
 		seen = append(seen, handler.claim(some)...)
 	}
 	slices.SortStableFunc(owned, func(a, b Belonging) int { return depth[a.Owner.ID] - depth[b.Owner.ID] })
+	ownerOf := map[string]string{}
+	for _, b := range owned {
+		ownerOf[b.Item()] = owners.MemberOf(b.Owner)
+	}
+	for i, b := range seen {
+		seen[i].OfOwned = b.Sends && ownerOf[b.Item()] == b.SeenBy
+	}
 	all := map[string][]Belonging{}
 	for _, b := range append(owned, seen...) {
 		person := b.SeenBy

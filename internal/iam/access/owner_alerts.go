@@ -48,7 +48,7 @@ const namedInAlert = 20
 // NameLeftBehind names those of a member's belongings that go on working when the member has gone: the secrets that they
 // were shown, and the addresses that they chose. It returns "" if there are none, and checks no permission.
 func NameLeftBehind(belongings []Belonging) string {
-	left := slices.DeleteFunc(slices.Clone(belongings), func(b Belonging) bool { return !b.Seen || b.Unsure })
+	left := slices.DeleteFunc(slices.Clone(belongings), func(b Belonging) bool { return !b.Outlasts() })
 	var names []string
 	for _, b := range left[:min(namedInAlert, len(left))] {
 		names = append(names, b.String())

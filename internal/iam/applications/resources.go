@@ -47,6 +47,9 @@ var Resources = []resource.Resource{{
 			Deleted: decision.Disable, Noun: "bridge", Label: "name"},
 	},
 	Tables: resource.Tables{Org: "bridge"},
+	References: []resource.Reference{
+		{Column: "bridge.settings", Field: "routes", To: resource.ToDevice, Uses: bridgeUses, Harmless: "a bridge has the rights of its key"},
+	},
 	Export: []resource.Part{{Name: "bridges", Path: "/bridges"}},
 	ToDo: []resource.Reminder{
 		{Part: "bridges", Text: "Create the bridges of bridges.jsonl (%d) with their passwords: keepmq bridge create"},

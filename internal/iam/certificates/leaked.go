@@ -1,11 +1,13 @@
 package certificates
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -26,8 +28,60 @@ import (
 // Some devices cannot change their key, and a suspicion can be wrong. The owner lifts the block by repeating the revocation with
 // the reason unspecified. No other reason does that, because replacing a device or handing it over revokes as superseded.
 
+// withHolder returns v with the device or MQTT user whose one valid certificate it names, if there is one. For key-compromise,
+// it returns the revocation of that holder as a whole, since whoever has the key has the secrets beside it too.
+// The certificate of replaced hardware is no longer valid, so its revocation leaves the new hardware alone.
+func (r *Service) withHolder(ctx context.Context, v Revocation) (Revocation, error) {
+	if v.Serial+v.Fingerprint == "" {
+		return v, nil
+	}
+	holders, err := store.Read(ctx, r.core.DB, func(tx *store.Tx) ([]Revocation, error) { return v.holders(ctx, tx) })
+	if err != nil || len(holders) != 1 {
+		return v, iam.Outage.Wrap(err)
+	}
+	if _, err := r.planRevocation(ctx, v); err != nil { // it refuses a serial number that several certificates have
+		return v, iam.Outage.Wrap(err)
+	}
+	whole := holders[0]
+	whole.Org, whole.Reason, whole.devicesOnly, whole.named = v.Org, v.Reason, v.devicesOnly, cmp.Or(v.Serial, v.Fingerprint)
+	if v.Reason == "key-compromise" && v.Key != AnyKey { // AnyKey is for the certificates of every CA with that serial number
+		return whole, nil
+	}
+	v.holder, v.named = whole.target(), whole.named
+	return v, nil
+}
+
+// holders returns who has the valid certificates that v names, each as a Revocation with only Type and Device, or User.
+func (v Revocation) holders(ctx context.Context, tx *store.Tx) ([]Revocation, error) {
+	fields := func(h *Revocation) []any { return []any{&h.Type, &h.Device, &h.User} }
+	from, args := v.outsideScope()
+	all, err := store.Collect(ctx, tx, fields, `SELECT COALESCE(c.type, ''), COALESCE(c.device, ''), COALESCE(c.username, '')`+from+unrevoked, args...)
+	if err != nil {
+		return nil, fmt.Errorf("find the holder of a certificate: %w", err)
+	}
+	from, args = v.registeredScope()
+	registered, err := store.Collect(ctx, tx, fields, `SELECT g.type, g.device, ''`+from, args...)
+	if err != nil {
+		return nil, fmt.Errorf("find the holder of a registered certificate: %w", err)
+	}
+	all = append(all, registered...)
+	if v.Fingerprint == "" && v.User == "" {
+		var q iam.Statement
+		query := `SELECT type, device, '' FROM device_certificate WHERE ` + inScope(&q, v.Scope)
+		if key, _ := hex.DecodeString(v.exactKey()); len(key) > 0 {
+			query += ` AND key_hash = ` + q.Arg(key)
+		}
+		issued, err := store.Collect(ctx, tx, fields, query, q.Args...)
+		if err != nil {
+			return nil, fmt.Errorf("find the holder of an issued certificate: %w", err)
+		}
+		all = append(all, issued...)
+	}
+	return slices.DeleteFunc(slices.Compact(all), func(h Revocation) bool { return h.Device+h.User == "" }), nil
+}
+
 // stolenHolder returns the device or MQTT user that v declares stolen: v names it as a whole, for key-compromise.
-// A revocation that names one certificate says nothing about the holder's other secrets, which may be on other hardware.
+// See withHolder for a revocation that names one certificate.
 func (v Revocation) stolenHolder(ctx context.Context, tx *store.Tx) (holder auth.Principal, isStolen bool, err error) {
 	if v.Reason != "key-compromise" || v.Device+v.User == "" || v.Serial+v.Authority != "" {
 		return holder, false, nil
@@ -53,6 +107,13 @@ func (r *Service) endStolenTokens(ctx context.Context, tx *store.Tx, v Revocatio
 		return err
 	}
 	e.Affected = append(e.Affected, holder)
+	_, hasIssuer, err := records.OtherProofs(ctx, tx, v.Org, records.DeviceName{})
+	if err != nil {
+		return err
+	}
+	if hasIssuer && v.Device != "" {
+		iam.Warn(ctx, tx, "a token from one of your issuers can still let %s in; end its access there, and until then run keepmq device disable %[1]s", holder.ID)
+	}
 	return credentials.EndTokens(ctx, r.credentials, tx, holder, e)
 }
 

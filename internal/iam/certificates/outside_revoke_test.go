@@ -55,7 +55,7 @@ func TestRevokeOutside(t *testing.T) {
 		planned, err := w.Certificates.PreviewRevocation(ctx, w.Admin, v)
 		require.OK(t, err)
 		hit, err := w.Certificates.Revoke(ctx, w.Admin, v)
-		if err != nil || hit != planned || hit != (certificates.Hit{Certificates: 1, Devices: 1, Outside: 1, Tokens: v.Device+v.User != "" && v.Serial == ""}) {
+		if err != nil || hit != planned || hit != (certificates.Hit{Certificates: 1, Devices: 1, Outside: 1, Tokens: v.Device+v.User+v.Serial != ""}) {
 			t.Fatalf("%s: planned %+v, hit %+v, %v", row.hits, planned, hit, err)
 		}
 		revoked[row.hits] = true

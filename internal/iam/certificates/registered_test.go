@@ -98,7 +98,7 @@ func TestRevokeRegistered(t *testing.T) {
 		}[by]
 		v.Org, v.Reason = "plant1", "key-compromise"
 		for _, n := range []int64{1, 0} {
-			want := certificates.Hit{Certificates: n, Devices: n, Outside: n, Tokens: by == "device"}
+			want := certificates.Hit{Certificates: n, Devices: n, Outside: n, Tokens: by == "device" || n == 1}
 			if hit, err := w.Certificates.Revoke(ctx, w.Admin, v); err != nil || hit != want {
 				t.Fatalf("%s: %+v, %v", id, hit, err)
 			}

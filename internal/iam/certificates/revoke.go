@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -23,8 +24,11 @@ import (
 // for the certificate of a device.
 var revocationReasons = map[string]int{
 	"unspecified": devices.ReasonUnspecified, "key-compromise": 1, "affiliation-changed": 3, "superseded": 4,
-	"cessation": devices.ReasonCessation, "privilege-withdrawn": 9,
+	"cessation": devices.ReasonCessation, "privilege-withdrawn": ReasonWithdrawn,
 }
+
+// ReasonWithdrawn is privilegeWithdrawn of RFC 5280.
+const ReasonWithdrawn = 9
 
 // maxSerial is the most digits of a serial number. RFC 5280 allows 40, and some CAs exceed that.
 const maxSerial = 64
@@ -40,6 +44,8 @@ type Revocation struct {
 	Fingerprint string // of a registered certificate; it stands alone
 
 	devicesOnly bool // the caller may not change MQTT users, so their certificates stay
+	// withHolder sets these for the audit record: the target of the certificate's holder, and the serial number or fingerprint that was named.
+	holder, named string
 }
 
 // A Hit is what a revocation is about, or was.
@@ -139,6 +145,10 @@ func (r *Service) PreviewRevocation(ctx context.Context, a iam.Actor, v Revocati
 	if _, err := v.check(); err != nil {
 		return Hit{}, err
 	}
+	v, err = r.withHolder(ctx, v)
+	if err != nil {
+		return Hit{}, err
+	}
 	plan, err := r.planRevocation(ctx, v)
 	return plan.total(), iam.Outage.Wrap(err)
 }
@@ -175,6 +185,10 @@ func (r *Service) Revoke(ctx context.Context, a iam.Actor, v Revocation) (Hit, e
 		return Hit{}, err
 	}
 	reason, err := v.check()
+	if err != nil {
+		return Hit{}, err
+	}
+	v, err = r.withHolder(ctx, v)
 	if err != nil {
 		return Hit{}, err
 	}
@@ -219,6 +233,9 @@ func (r *Service) Revoke(ctx context.Context, a iam.Actor, v Revocation) (Hit, e
 		if hit.Tokens {
 			e.Detail["tokens_ended"] = true
 		}
+		if v.named != "" {
+			e.Detail["certificate"] = v.named
+		}
 		if v.Key != "" {
 			e.Detail["key"] = v.Key
 		}
@@ -244,8 +261,32 @@ func (r *Service) Revoke(ctx context.Context, a iam.Actor, v Revocation) (Hit, e
 	return plan.total(), err
 }
 
+// Withdraw ends one certificate of a device within tx, so that it neither connects nor renews. It checks no permission.
+// For a credentials.Certificate, the caller calls devices.Revoke after the commit.
+func Withdraw(ctx context.Context, tx *store.Tx, c credentials.Issued, now time.Time, e *iam.Effect) error {
+	org, name := c.Holder.Org, records.SplitName(c.Holder.ID)
+	e.Renew = []auth.Principal{{Org: org}}
+	if c.Kind == credentials.RegisteredCertificate {
+		_, err := revokeOutside(ctx, tx, Revocation{Scope: ca.Scope{Org: org}, Fingerprint: c.ID, Reason: "privilege-withdrawn"}, now)
+		return err
+	}
+	scope := ca.Scope{Org: org, Type: name.Type, Device: name.ID, Serial: c.ID}
+	if err := records.EndBindings(ctx, tx, scope); err != nil {
+		return err
+	}
+	if err := deleteIssued(ctx, tx, scope); err != nil {
+		return err
+	}
+	widened, err := records.PruneLimitedCredentials(ctx, tx, org, name, now)
+	e.Affected = append(e.Affected, widened...)
+	return err
+}
+
 // target describes v for the audit record.
 func (v Revocation) target() string {
+	if v.holder != "" {
+		return v.holder
+	}
 	if v.User != "" {
 		return "user " + v.User
 	}

@@ -56,7 +56,8 @@ func TestRevokeScopes(t *testing.T) {
 		v := certificates.Revocation{Scope: tt.scope, Reason: "key-compromise"}
 		_, err := w.Certificates.Revoke(ctx, by, v)
 		iamtest.WantCode(t, err, errs.NotFound)
-		want := certificates.Hit{Certificates: int64(len(tt.hits)), Devices: int64(len(tt.hits)), Tokens: v.Device != "" && v.Serial == ""}
+		isStolen := v.Device != "" || v.Serial != "" && len(tt.hits) > 0
+		want := certificates.Hit{Certificates: int64(len(tt.hits)), Devices: int64(len(tt.hits)), Tokens: isStolen}
 		if got, err := w.Certificates.PreviewRevocation(ctx, w.Admin, v); err != nil || got != want {
 			t.Errorf("%v: would hit %+v, %v; want %+v", tt.scope, got, err, want)
 		}

@@ -22,7 +22,8 @@ func TestStolenDeviceLosesEverySecret(t *testing.T) {
 	}{
 		"stolen":          {"key-compromise", false, true},
 		"superseded":      {"superseded", false, false},
-		"one certificate": {"key-compromise", true, false},
+		"by serial":       {"key-compromise", true, true},
+		"one certificate": {"superseded", true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, ctx := iamtest.NewWorld(t), t.Context()

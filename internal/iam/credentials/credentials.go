@@ -71,7 +71,12 @@ type storedToken struct {
 	version               int
 	made, until, oldUntil time.Time
 	before, imported      bool
-	scram                 []byte
+	hash, scram           []byte
+}
+
+// isDead reports whether the present token has expired or was ended.
+func (t storedToken) isDead(now time.Time) bool {
+	return tokens.IsEnded(t.hash) || !t.until.IsZero() && !now.Before(t.until)
 }
 
 func readStoredToken(ctx context.Context, tx *store.Tx, p auth.Principal) (t storedToken, err error) {
@@ -80,8 +85,8 @@ func readStoredToken(ctx context.Context, tx *store.Tx, p auth.Principal) (t sto
 	if p.Kind == auth.User {
 		imported = "imported IS NOT NULL"
 	}
-	q := `SELECT scram, token_version, token_at, token_until, old_hash IS NOT NULL, old_until, ` + imported + ` FROM ` + table + ` WHERE ` + where
-	err = tx.QueryRowContext(ctx, q, args...).Scan(&t.scram, &t.version, store.UnixTime(&t.made),
+	q := `SELECT token_hash, scram, token_version, token_at, token_until, old_hash IS NOT NULL, old_until, ` + imported + ` FROM ` + table + ` WHERE ` + where
+	err = tx.QueryRowContext(ctx, q, args...).Scan(&t.hash, &t.scram, &t.version, store.UnixTime(&t.made),
 		store.Time(&t.until), &t.before, store.Time(&t.oldUntil), &t.imported)
 	return t, errs.While("read token", err)
 }
@@ -186,7 +191,9 @@ func ReplaceToken(ctx context.Context, r *Service, tx *store.Tx, owner auth.Prin
 	}
 	table, where, args := records.TokenRow(owner)
 	old, oldUntil := "old_hash = NULL, old_scram = NULL", time.Time{}
-	if x.Overlap > 0 {
+	if x.Overlap > 0 && was.isDead(now) {
+		iam.Warn(ctx, tx, "there is no overlap: the old token of %s has expired or was ended, and stays so", owner.ID)
+	} else if x.Overlap > 0 {
 		if was.before && now.Before(was.oldUntil) {
 			return errs.E(errs.Conflict, "overlap: the previous token is valid until %s, and only two can be valid; retire it first, or rotate without an overlap",
 				was.oldUntil.Format(time.RFC3339))
@@ -208,9 +215,13 @@ func ReplaceToken(ctx context.Context, r *Service, tx *store.Tx, owner auth.Prin
 	if table == "mqtt_user" {
 		old += ", imported = NULL"
 	}
+	hash := tokens.HashToken(r.core.Ring, owner, f.Token)
+	if x.discarded {
+		hash = tokens.EndedHash()
+	}
 	q = `UPDATE ` + table + ` SET ` + old + `, old_until = $4, token_hash = $5, scram = $6, token_version = token_version + 1, token_at = $7, token_until = $8 WHERE ` + where
 	_, err = tx.ExecContext(ctx, q, append(args, store.MicrosOrZero(oldUntil),
-		tokens.HashToken(r.core.Ring, owner, f.Token), iam.OrNull(f.Scram), now.UnixMicro(), store.MicrosOrZero(until))...)
+		hash, iam.OrNull(f.Scram), now.UnixMicro(), store.MicrosOrZero(until))...)
 	return errs.While("update token", err)
 }
 

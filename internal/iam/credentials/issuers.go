@@ -8,6 +8,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -282,6 +283,7 @@ func (r *Service) UpdateIssuer(ctx context.Context, a iam.Actor, to Issuer, edit
 		i.Version++
 		i.Changed = r.core.Now()
 		e = iam.Effect{Org: i.Org, Action: "issuer.update", Target: i.Name, Detail: i.detail(), Issuers: true, Affected: clientsOf(i.Org, i.Name)}
+		e.Detail[access.Readdressed] = fetches || len(to.Keys.IDs()) > 0
 		return e, updateIssuer(ctx, tx, &i)
 	})
 	if err != nil {

@@ -42,3 +42,15 @@ func TestRotationTellsItsEnds(t *testing.T) {
 		}
 	}
 }
+
+func TestEndedTokenGetsNoOverlap(t *testing.T) {
+	s := iamtest.NewScene(t)
+	for who := range tokenHolders(s) {
+		ctx, warnings := warning.Collect(t.Context())
+		require.OK(t, s.Credentials.WithdrawToken(ctx, s.Admin, who, "incident"))
+		got := require.Value(s.Credentials.Rotate(ctx, s.Admin, who, credentials.Rotation{Overlap: time.Hour}))
+		if !got.BeforeUntil.IsZero() || !strings.Contains(warnings.String(), "there is no overlap") {
+			t.Errorf("%v: %+v, warnings %q", who, got, warnings)
+		}
+	}
+}

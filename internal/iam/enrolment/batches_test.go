@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/enrolment"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
+	"github.com/keepmq/keepmq/internal/iam/leavers"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -88,7 +90,7 @@ func TestBatchEnds(t *testing.T) {
 			iamtest.WantCode(t, w.Enrolment.EndBatch(t.Context(), w.Admin, org, b.ID), errs.NotFound)
 		},
 		"its maker left": func(w *iamtest.World, org auth.OrgID, _ enrolment.Batch) {
-			iamtest.Check(t, w.Members.RemoveMember(t.Context(), w.Admin, org, "ann"))
+			require.Value(w.Leavers.Remove(t.Context(), w.Admin, org, "ann", leavers.Choices{DeviceTokens: leavers.Keep}))
 		},
 		"its maker has another role": func(w *iamtest.World, org auth.OrgID, _ enrolment.Batch) {
 			role := rbac.Reader

@@ -116,6 +116,7 @@ func TestBlockedKeyGetsNoCertificate(t *testing.T) {
 	k := newKeptKey(t, w)
 	first := k.cert
 	require.OK(t, k.enrol())
+	k.revoke(bySerial(first), "superseded") // so that the device keeps its second certificate
 	k.revoke(bySerial(first), "key-compromise")
 	k.wantBlocked(iamtest.Second(w.Verifier.RenewCertificate(ctx, k.cert, k.csr, "")))
 

@@ -61,7 +61,8 @@ func TestRevocationEndsAUsedToken(t *testing.T) {
 
 				require.OK(t, x.revoke(org, cert))
 				_, err := enrol(token, "a")
-				isDeleted := name == "device" && errs.CodeOf(err) == errs.Unauthenticated // with all tokens of a stolen device
+				isStolen := name == "device" || name == "serial"
+				isDeleted := isStolen && errs.CodeOf(err) == errs.Unauthenticated // with all tokens of a stolen device
 				if !errors.Is(err, certificates.ErrTokenRevoked) && !isDeleted {
 					t.Errorf("the revoked device enrols again: %v", err)
 				}
@@ -70,7 +71,7 @@ func TestRevocationEndsAUsedToken(t *testing.T) {
 				}
 				require.Value(enrol(batch, "c"))
 				csrs["a"] = iamtest.NewCSR(t)
-				if _, err := enrol(unused, "a"); (err != nil) != (name == "device") { // only that declares the device stolen
+				if _, err := enrol(unused, "a"); (err != nil) != isStolen {
 					t.Errorf("an unused token: %v", err)
 				}
 			})

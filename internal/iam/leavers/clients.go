@@ -10,9 +10,12 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -20,24 +23,38 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A member may have created a whole fleet, so all device tokens that they know are one belonging, and so are the passwords of
-// MQTT users. Nobody could read so many new tokens from one answer. So they are only ended, and each client is rotated later.
+// A member may have created a whole fleet, so all tokens and certificates of devices that they know are one belonging, and so are
+// the passwords of MQTT users. Nobody could read so many new tokens from one answer.
+// So they are only ended, and each client is rotated or enrolled later.
+
+const kindDeviceTokens = "device-tokens"
 
 // namedClients is how many clients such a belonging names.
 const namedClients = 5
 
-// A knownToken is a valid token of a device or an MQTT user that was shown to a member.
+// A knownToken is a valid token or certificate of a device, or a password of an MQTT user, that a member was shown or has issued.
 type knownToken struct {
-	holder     auth.Principal
-	member     string
-	isPrevious bool // they know only the token that an overlap keeps valid
+	credentials.Issued
+	member string
+}
+
+func (t knownToken) isCertificate() bool {
+	return t.Kind == credentials.Certificate || t.Kind == credentials.RegisteredCertificate
+}
+
+// String names the holder, and says so if it is about a certificate.
+func (t knownToken) String() string {
+	if t.isCertificate() {
+		return t.Holder.ID + " (certificate)"
+	}
+	return t.Holder.ID
 }
 
 // A tokenFinder lists the tokens that were shown to one of owners.
 type tokenFinder func(ctx context.Context, tx *store.Tx, org auth.OrgID, owners access.Owners) ([]knownToken, error)
 
 func (r *Service) deviceTokens() *access.Handler {
-	return r.clientTokens("device-tokens", r.knownDeviceTokens, rbac.DeviceRead, rbac.DeviceCredential)
+	return r.clientTokens(kindDeviceTokens, r.knownDeviceTokens, rbac.DeviceRead, rbac.DeviceCredential)
 }
 
 func (r *Service) userPasswords() *access.Handler {
@@ -67,12 +84,13 @@ func (r *Service) clientTokens(kind string, find tokenFinder, read, write rbac.P
 func foldTokens(kind string, known []knownToken) []access.Belonging {
 	names := map[string][]string{}
 	for _, t := range known {
-		names[t.member] = append(names[t.member], t.holder.ID)
+		names[t.member] = append(names[t.member], t.String())
 	}
 	var all []access.Belonging
 	for _, member := range slices.Sorted(maps.Keys(names)) {
-		all = append(all, access.Belonging{Kind: kind, ID: "all", Name: nameSome(names[member], namedClients), Owner: access.People(member)[0],
-			Seen: true, SeenBy: member, Secret: true, InDevices: true, Note: "they were shown these; once ended, each client stays out until it is rotated"})
+		all = append(all, access.Belonging{Kind: kind, ID: "all", Name: nameSome(slices.Compact(names[member]), namedClients),
+			Owner: access.People(member)[0], Seen: true, SeenBy: member, Secret: true, InDevices: true,
+			Note: "they were shown these, or issued them; once ended, each client stays out until it is rotated or enrolled"})
 	}
 	return all
 }
@@ -87,17 +105,20 @@ func nameSome(names []string, most int) string {
 func (r *Service) endTokens(ctx context.Context, tx *store.Tx, known []knownToken, e *iam.Effect) error {
 	names := make([]string, len(known))
 	for i, t := range known {
-		names[i] = t.holder.ID
+		names[i] = t.String()
 		var err error
-		if t.isPrevious {
-			err = records.EndPreviousToken(ctx, tx, t.holder)
-		} else {
-			err = credentials.EndTokens(ctx, r.credentials, tx, t.holder, new(iam.Effect))
+		switch {
+		case t.isCertificate():
+			err = certificates.Withdraw(ctx, tx, t.Issued, r.core.Now(), e)
+		case t.Kind == credentials.PreviousToken:
+			err = records.EndPreviousToken(ctx, tx, t.Holder)
+		default:
+			err = credentials.EndTokens(ctx, r.credentials, tx, t.Holder, new(iam.Effect))
 		}
 		if err != nil {
 			return err
 		}
-		e.Affected = append(e.Affected, t.holder)
+		e.Affected = append(e.Affected, t.Holder)
 	}
 	if len(known) > iam.MaxLimit {
 		e.Affected, e.Everyone = nil, true
@@ -107,37 +128,57 @@ func (r *Service) endTokens(ctx context.Context, tx *store.Tx, known []knownToke
 	return nil
 }
 
-// match returns the knownToken of a holder, if there is one. shownTo has who got each of its tokens, the latest first.
+// match returns the knownToken of an MQTT user, if there is one. shownTo has who got each of its tokens, the latest first.
 func match(holder auth.Principal, shownTo []auth.Principal, hasOverlap bool, owners access.Owners) []knownToken {
 	switch {
 	case len(shownTo) > 0 && owners.Has(shownTo[0]):
-		return []knownToken{{holder: holder, member: owners.MemberOf(shownTo[0])}}
+		return []knownToken{{credentials.Issued{Kind: credentials.Token, Holder: holder}, owners.MemberOf(shownTo[0])}}
 	case len(shownTo) > 1 && hasOverlap && owners.Has(shownTo[1]):
-		return []knownToken{{holder: holder, member: owners.MemberOf(shownTo[1]), isPrevious: true}}
+		return []knownToken{{credentials.Issued{Kind: credentials.PreviousToken, Holder: holder}, owners.MemberOf(shownTo[1])}}
 	}
 	return nil
 }
 
-func (r *Service) knownDeviceTokens(ctx context.Context, tx *store.Tx, org auth.OrgID, owners access.Owners) ([]knownToken, error) {
-	rotatedBy, err := audit.ActorsByTarget(ctx, tx, org, "device.rotate", "device.rotate")
-	if err != nil {
-		return nil, err
-	}
-	var known []knownToken
-	add := func(row *sql.Rows) error {
-		var name, class string
-		var t records.TokenOrigin
-		if err := row.Scan(append([]any{&name, &class}, t.Fields()...)...); err != nil {
-			return err
+// knownDeviceTokens leaves out the enrolment tokens, which are belongings of their makers.
+func (r *Service) knownDeviceTokens(ctx context.Context, tx *store.Tx, org auth.OrgID, owners access.Owners) (known []knownToken, _ error) {
+	err := credentials.EachIssued(ctx, r.credentials, tx, org, records.DeviceName{}, func(c credentials.Issued) {
+		if c.Kind != credentials.EnrolmentToken && owners.Has(c.By) {
+			known = append(known, knownToken{c, owners.MemberOf(c.By)})
 		}
-		holder := auth.Principal{Org: org, Kind: records.KindOf(class), ID: name}
-		known = append(known, match(holder, t.ShownTo(rotatedBy[audit.TargetKey(tx, name)]), t.HasOverlap(r.core.Now()), owners)...)
+	})
+	return known, err
+}
+
+// noteSerials remembers the certificates of our authority that the removal is about to end, for revokeSerials.
+func (x *removal) noteSerials(ctx context.Context) error {
+	endsThem := func(it *item) bool { return it.Kind == kindDeviceTokens && it.isRenewed() }
+	if !slices.ContainsFunc(x.items, endsThem) {
 		return nil
 	}
-	const q = `SELECT d.type || ':' || d.id, t.class, ` + records.TokenOriginColumns + `
-		FROM device d JOIN device_type t ON t.org = d.org AND t.id = d.type WHERE d.org = $1 ORDER BY d.type, d.id`
-	err = store.Each(ctx, tx, add, q, org)
-	return known, errs.While("list devices' tokens", err)
+	owners, err := access.OwnersOf(ctx, x.tx, x.org, x.person)
+	if err != nil {
+		return err
+	}
+	known, err := x.knownDeviceTokens(ctx, x.tx, x.org, owners)
+	for _, t := range known {
+		if t.Kind == credentials.Certificate {
+			x.serials = append(x.serials, t.ID)
+		}
+	}
+	return err
+}
+
+// revokeSerials puts ended certificates on the authority's revocation list, which cannot be part of the removal's transaction.
+// This server refuses them already, so a failure is only a warning.
+func (r *Service) revokeSerials(ctx context.Context, serials []string) {
+	for i, serial := range serials {
+		if err := devices.Revoke(context.WithoutCancel(ctx), r.devices, serial, certificates.ReasonWithdrawn); err != nil {
+			r.core.Log.ErrorContext(ctx, "cannot revoke a former member's certificate", "code", serial, "err", err)
+			warning.From(ctx).Add(fmt.Sprintf("these certificates are refused here, but are not on the revocation list; "+
+				"add them with keepmq cert revoke --serial: %s", nameSome(serials[i:], namedClients)))
+			return
+		}
+	}
 }
 
 func (r *Service) knownUserPasswords(ctx context.Context, tx *store.Tx, org auth.OrgID, owners access.Owners) ([]knownToken, error) {

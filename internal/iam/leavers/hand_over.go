@@ -123,10 +123,13 @@ func (x *removal) move(ctx context.Context, it *item) error {
 	})
 }
 
+// isRenewed reports whether the choice for an item that is Seen replaces or ends its secret.
+func (it *item) isRenewed() bool { return it.choice.Action == End || it.choice.NewToken }
+
 // settleSeen leaves a belonging with its owner, and replaces its token if that was chosen.
 func (x *removal) settleSeen(ctx context.Context, it *item) error {
 	it.Result = Kept
-	if it.choice.Action != End && !it.choice.NewToken {
+	if !it.isRenewed() {
 		if it.Unsure {
 			it.advise("they may know its token; replace that with keepmq app rotate " + it.ID)
 		}
@@ -160,6 +163,9 @@ func (x *removal) renew(ctx context.Context, it *item) error {
 		it.Token, err = b.Handler.Renew(ctx, tx, b, e)
 		it.Renewed = it.Token.Reveal() != ""
 		switch {
+		case it.Admits:
+			it.Result = Stopped
+			it.advise("it is disabled, and lets no client in; enable it only if you trust whoever runs it")
 		case it.Sends:
 			it.Result = Stopped
 			it.advise("it is disabled, and sends nothing; give it another address before you enable it, or delete it")

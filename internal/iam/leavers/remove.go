@@ -53,7 +53,8 @@ type Choices struct {
 	// may shut a fleet out, so nothing else implies it.
 	DeviceTokens string
 	// Addresses is End, Keep or "". It is the default for what sends data to an address that the member chose. If it is
-	// "", those end if Default does. A hand-over does not keep them, since the member would still get the data.
+	// "", those end if Default does, unless clients log in through them or they are handed over.
+	// A hand-over does not keep them, since the member would still get the data.
 	Addresses string
 	DryRun    bool
 }
@@ -81,19 +82,27 @@ func (r *Service) Remove(ctx context.Context, a iam.Actor, org auth.OrgID, perso
 	}
 	ctx = iam.ForOrg(ctx, org)
 	var result Result
+	var serials []string
 	settle := func(tx *store.Tx, h rbac.Holder, all []access.Belonging) (members.Settled, error) {
 		x := &removal{Service: r, tx: tx, actor: a, holder: h, org: org, person: person, locked: locked}
 		if err := x.plan(ctx, all, c); err != nil {
 			return members.Settled{}, err
 		}
+		if err := x.noteSerials(ctx); err != nil {
+			return members.Settled{}, err
+		}
 		if err := x.carryOut(ctx); err != nil {
 			return members.Settled{}, err
 		}
-		result = x.result(c.DryRun)
+		result, serials = x.result(c.DryRun), x.serials
 		return members.Settled{Effects: x.effects, Decided: x.decided()}, nil
 	}
 	if err := members.Remove(ctx, r.members, a, org, person, c.DryRun, settle); err != nil {
 		return Result{}, err
+	}
+	// Commit point: the member is gone.
+	if !c.DryRun {
+		r.revokeSerials(ctx, serials)
 	}
 	return result, nil
 }
@@ -110,6 +119,7 @@ type removal struct {
 
 	items   []*item
 	effects []iam.Effect
+	serials []string // of the certificates that it ends
 }
 
 // An item is a belonging, together with the choice for it.
@@ -187,10 +197,22 @@ func (x *removal) plan(ctx context.Context, all []access.Belonging, c Choices) e
 		it.before = standings[b.Owner.ID]
 		x.items = append(x.items, it)
 	}
+	x.dropEndingAddresses()
 	if err := x.checkNewOwner(keys); err != nil {
 		return err
 	}
 	return x.checkSecretsChosen()
+}
+
+// dropEndingAddresses leaves out the addresses of the member's own items that are not handed over. Those stop with their items.
+func (x *removal) dropEndingAddresses() {
+	isHandedOver := map[[2]string]bool{}
+	for _, it := range x.items {
+		if !it.Seen && it.choice.Action == HandOver {
+			isHandedOver[[2]string{it.Kind, it.ID}] = true
+		}
+	}
+	x.items = slices.DeleteFunc(x.items, func(it *item) bool { return it.OfOwned && !isHandedOver[[2]string{it.Kind, it.ID}] })
 }
 
 // namedInRefusal is how many belongings a refusal names.
@@ -225,7 +247,7 @@ func (x *removal) checkSecretsChosen() error {
 			". Choose --device-tokens end, which shuts those devices out until they get new ones, or --device-tokens keep")
 	}
 	if len(senders) > 0 {
-		missing = append(missing, "the member chose the address to which these send data: "+nameSome(senders, namedInRefusal)+
+		missing = append(missing, "the member chose where these send data, or whom they trust: "+nameSome(senders, namedInRefusal)+
 			". Choose --addresses end, which disables them, or --addresses keep")
 	}
 	if hidden > 0 {
@@ -255,6 +277,8 @@ func (x *removal) choose(it *item, c Choices) (Choice, error) {
 		return Choice{}, nil
 	case it.InDevices:
 		return Choice{Action: c.DeviceTokens}, nil
+	case it.Admits, it.OfOwned:
+		return Choice{Action: c.Addresses}, nil
 	case it.Sends:
 		return Choice{Action: cmp.Or(c.Addresses, c.Default.Action)}, nil
 	}
@@ -280,7 +304,7 @@ func (x *removal) choose(it *item, c Choices) (Choice, error) {
 func (x *removal) checkNewOwner(keys map[string]*item) error {
 	receives := func(it *item) bool {
 		if it.Seen {
-			return !it.Sends && (it.choice.Action == End || it.choice.NewToken)
+			return !it.Sends && it.isRenewed()
 		}
 		return it.choice.Action == HandOver
 	}

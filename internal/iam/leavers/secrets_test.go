@@ -1,6 +1,7 @@
 package leavers_test
 
 import (
+	"crypto/x509"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/enrolment"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/leavers"
 	"github.com/keepmq/keepmq/internal/iam/members"
@@ -138,4 +140,38 @@ func TestHiddenSecretsAreKeptOnlyByChoice(t *testing.T) {
 	}
 	c.Default.KeepToken = true
 	require.Value(f.Leavers.Remove(ctx, lead, f.Org, "ann", c))
+}
+
+func TestCertificatesThatTheMemberHasIssued(t *testing.T) {
+	for _, choice := range []string{leavers.End, leavers.Keep} {
+		t.Run(choice, func(t *testing.T) {
+			f, ctx := newFirm(t), t.Context()
+			f.set("ann", members.MemberChange{Role: new(rbac.Owner)})
+			enrol := func(id string, token secret.String) *x509.Certificate {
+				return require.Value(f.Enrolment.Enrol(ctx, token, records.DeviceName{Type: "t", ID: id}, iamtest.NewCSR(t), ""))[0]
+			}
+			tokenOf := func(by iam.Actor, id string) secret.String {
+				return require.Value(f.Enrolment.CreateEnrolment(ctx, by, f.Org, "t", id, 0))
+			}
+			_, batch, err := f.Enrolment.CreateBatch(ctx, f.Member, enrolment.Batch{Org: f.Org, Types: []string{"t"}, Most: 1}, 0)
+			require.OK(t, err)
+			hers := map[string]*x509.Certificate{"d": enrol("d", tokenOf(f.Member, "d")), "batched": enrol("batched", batch)}
+			tokenOf(f.Admin, "d")
+			tokenOf(f.Member, "other")
+			foreign := enrol("other", tokenOf(f.Admin, "other"))
+
+			f.refuses(renewAll, "t:batched (certificate), t:d (certificate)", "--device-tokens")
+			c := renewAll
+			c.DeviceTokens = choice
+			f.remove(c)
+			for id, cert := range hers {
+				_, err := f.Verifier.Verify(ctx, iamtest.CertLogin(f.Org, "t:"+id, cert))
+				isRevoked := require.Value(f.CA.Revoked(ctx, cert.SerialNumber))
+				if ends := choice == leavers.End; (err != nil) != ends || isRevoked != ends {
+					t.Errorf("%s: revoked = %v: %v", id, isRevoked, err)
+				}
+			}
+			require.Value(f.Verifier.Verify(ctx, iamtest.CertLogin(f.Org, "t:other", foreign)))
+		})
+	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/applications"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/members"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -29,12 +30,16 @@ type Service struct {
 	members      *members.Service
 	applications *applications.Service
 	credentials  *credentials.Service
+	devices      *devices.Service
 }
 
 // New returns a Service that works on the store of c. It tells guard of the belongings that the registry keeps.
-func New(c *iam.Core, t *tokens.Maker, guard *access.Guard, m *members.Service, apps *applications.Service, creds *credentials.Service) *Service {
-	r := &Service{core: c, tokens: t, access: guard, members: m, applications: apps, credentials: creds}
+func New(
+	c *iam.Core, t *tokens.Maker, guard *access.Guard, m *members.Service, apps *applications.Service, creds *credentials.Service, d *devices.Service,
+) *Service {
+	r := &Service{core: c, tokens: t, access: guard, members: m, applications: apps, credentials: creds, devices: d}
 	guard.AddBelongings(r.keys(), r.invitations(), r.batches(), r.enrolments(), r.sessions(), r.deviceTokens(), r.userPasswords())
+	guard.AddBelongings(applications.ChosenBridges(), creds.ChosenIssuers())
 	return r
 }
 

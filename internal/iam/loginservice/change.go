@@ -7,6 +7,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -94,7 +95,9 @@ func (r *Service) Update(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 		if e.disabled {
 			tx.Raise(store.Urgent) // cutting its clients off must work on a full disk
 		}
-		return e.effects("login-service.update"), store.Found(res, err, overtaken)
+		did := e.effects("login-service.update")
+		did[0].Detail[access.Readdressed] = e.settings.URL != before.settings.URL
+		return did, store.Found(res, err, overtaken)
 	})
 }
 

@@ -28,7 +28,7 @@ const (
 func (r *Service) RemoveMember(ctx context.Context, a iam.Actor, org auth.OrgID, person string) error {
 	return Remove(ctx, r, a, org, person, false, func(tx *store.Tx, h rbac.Holder, all []access.Belonging) (Settled, error) {
 		owned := slices.DeleteFunc(slices.Clone(all), func(b access.Belonging) bool { return b.Seen })
-		seen := all[len(owned):]
+		seen := slices.DeleteFunc(slices.Clone(all), func(b access.Belonging) bool { return !b.Seen || b.OfOwned })
 		if slices.ContainsFunc(owned, access.Belonging.IsKey) {
 			names, err := access.NameBelongings(ctx, tx, a, h, org, person, all, namedInRefusal)
 			if err != nil {

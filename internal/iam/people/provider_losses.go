@@ -360,9 +360,9 @@ func (r *Service) describe(ctx context.Context, tx *store.Tx, a iam.Actor, h rba
 		var running, seen, senders []access.Belonging
 		for _, b := range belongings[m.Person] {
 			switch {
-			case b.Sends && isRemoved:
+			case b.Sends && b.Outlasts() && isRemoved:
 				senders = append(senders, b)
-			case b.Seen && !b.Unsure && isRemoved:
+			case b.Outlasts() && isRemoved:
 				seen = append(seen, b)
 			case !b.Seen && b.Handler.Lasting && !b.Idle && loss.Kind != LosesSessions:
 				running = append(running, b)

@@ -187,7 +187,7 @@ func New(c Config) *Registry {
 	r.Locks = locks.New(r.core, r.access)
 	r.Devices = devices.New(r.core, r.tokens, r.access, c.TypeChanged)
 	r.Credentials = credentials.New(r.core, r.tokens, r.access, r.Applications, r.Devices, r.uses)
-	r.Leavers = leavers.New(r.core, r.tokens, r.access, r.Members, r.Applications, r.Credentials)
+	r.Leavers = leavers.New(r.core, r.tokens, r.access, r.Members, r.Applications, r.Credentials, r.Devices)
 	r.Users = users.New(r.core, r.tokens, r.access, r.Credentials, r.importing)
 	r.Certificates = certificates.New(r.core, r.Refusals, r.access, r.Devices, r.Credentials, renewals)
 	r.Enrolment = enrolment.New(r.core, r.tokens, r.Refusals, r.access, r.Devices, r.Certificates)

@@ -88,6 +88,16 @@ func HashToken(m macer, owner auth.Principal, token secret.String) []byte {
 	return append(stored, hashWith(tokenKey(m, owner, stored[1:]), token)...)
 }
 
+// EndedHash returns what is stored for a token that was ended without a successor. It is well-formed, and no token has it.
+func EndedHash() []byte {
+	stored := make([]byte, StoredLength)
+	stored[0] = hashFormat2
+	return stored
+}
+
+// IsEnded reports whether a stored hash is EndedHash.
+func IsEnded(stored []byte) bool { return hmac.Equal(stored, EndedHash()) }
+
 func tokenKey(m macer, owner auth.Principal, salt []byte) []byte {
 	return m.MAC(keyPurpose, []byte(owner.String()), salt)
 }

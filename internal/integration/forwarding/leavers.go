@@ -41,15 +41,12 @@ func listChosen(ctx context.Context, tx *store.Tx, org auth.OrgID, _ string, own
 			continue
 		}
 		var x struct {
-			Name    string `json:"name"`
-			Enabled bool   `json:"enabled"`
+			Name string `json:"name"`
 		}
 		if err := json.Unmarshal([]byte(r.body), &x); err != nil {
 			return nil, fmt.Errorf("read %s: %w", r.kind, err)
 		}
-		if x.Enabled {
-			chosen = append(chosen, owners.Sender(r.kind, r.id, x.Name, chooser))
-		}
+		chosen = append(chosen, owners.Sender(r.kind, r.id, x.Name, chooser))
 	}
 	return chosen, nil
 }

@@ -2,6 +2,7 @@ package forwarding
 
 import (
 	"context"
+	"encoding/json"
 
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/containment"
@@ -9,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/decision"
 	"github.com/keepmq/keepmq/internal/storage/resource"
+	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
 // Resources declares the life cycle of the data that this package stores.
@@ -25,6 +27,9 @@ var Resources = []resource.Resource{{
 		{Table: "outlet", Key: "id", Restrict: "!enabled", Deleted: decision.Disable, Noun: "action or connector"},
 	},
 	Tables: resource.Tables{Org: "outlet"},
+	References: []resource.Reference{
+		{Column: "outlet.body", Field: "instanceId", To: resource.ToDevice, Uses: triggerUses, Harmless: "an action is the whole organisation's"},
+	},
 	Export: []resource.Part{
 		{Name: "watson-services"},
 		{Name: "watson-connectors"},
@@ -75,4 +80,26 @@ func (s *Service) toggle(ctx context.Context, a iam.Actor, org auth.OrgID, id st
 		tx.anySize = true
 		return write(ctx, tx, r)
 	})
+}
+
+// triggerUses returns the devices that the triggers of actions name.
+func triggerUses(ctx context.Context, tx *store.Tx, org auth.OrgID) (all []resource.Use, _ error) {
+	bodies, err := store.Column[[]byte](ctx, tx, `SELECT body FROM outlet WHERE org = $1 AND kind = $2`, org, anAction)
+	if err != nil {
+		return nil, err
+	}
+	for _, body := range bodies {
+		var a Action
+		if json.Unmarshal(body, &a) != nil {
+			continue // a damaged action sends nothing
+		}
+		for _, t := range a.Triggers {
+			use := resource.Use{Dependent: resource.Dependent{Noun: "action", Name: a.Name, Read: "bridge:read", Sends: true}, Target: t.Instance}
+			if t.Type != "*" {
+				use.Target = t.Type + ":" + t.Instance
+			}
+			all = append(all, use)
+		}
+	}
+	return all, nil
 }

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/keepmq/keepmq/internal/base/secret"
@@ -48,7 +49,7 @@ func (s *Service) Belongings() *access.Handler {
 	}
 }
 
-// ChosenAddresses returns how the removal of a member finds and pauses the routes of others whose address the member chose.
+// ChosenAddresses returns how the removal of a member finds and pauses the routes whose address the member chose.
 func (s *Service) ChosenAddresses() *access.Handler {
 	return &access.Handler{Read: rbac.Of(rbac.BridgeRead), Write: rbac.Of(rbac.BridgeWrite), ListSeen: listChosen, Renew: s.pauseChosen}
 }
@@ -64,8 +65,8 @@ func listChosen(ctx context.Context, tx *store.Tx, org auth.OrgID, _ string, own
 	}
 	var chosen []access.Belonging
 	for _, r := range all {
-		sendsOut := kindOf(r.Spec.To).Name != "" // also while it is paused, since anybody may resume it
-		if chooser := choosers[r.name]; sendsOut && owners.Has(chooser) && !owners.Has(r.Owner.Principal) {
+		sendsOut := kindOf(r.Spec.To).Name != ""
+		if chooser := cmp.Or(choosers[r.name], r.Owner.Principal); sendsOut && owners.Has(chooser) {
 			chosen = append(chosen, owners.Sender("route", r.name, r.name, chooser))
 		}
 	}

@@ -24,6 +24,7 @@ var Resources = []resource.Resource{{
 	Tables: resource.Tables{Org: "route"},
 	References: []resource.Reference{
 		{Column: "route.body", Field: "owner", To: resource.ToGroup, Uses: groupUses, Harmless: "a reach checks that it is still the same group"},
+		{Column: "route.body", Field: "from", To: resource.ToDevice, Uses: deviceUses, Harmless: "a route carries no more than its reach"},
 	},
 	Export: []resource.Part{{Name: "routes", Path: "/routes", Detail: "/routes/{name}"}},
 	ToDo: []resource.Reminder{
@@ -36,12 +37,29 @@ var Resources = []resource.Resource{{
 func groupUses(ctx context.Context, tx *store.Tx, org auth.OrgID) (uses []resource.Use, err error) {
 	all, err := readRecords(ctx, tx, org)
 	for _, r := range all {
-		dependent := resource.Dependent{Noun: "route", Name: r.name, Section: "routes", Read: "bridge:read"}
 		for _, group := range r.devices().Groups {
-			uses = append(uses, resource.Use{Dependent: dependent, Target: group})
+			uses = append(uses, resource.Use{Dependent: r.dependent(), Target: group})
 		}
 	}
 	return uses, err
+}
+
+func deviceUses(ctx context.Context, tx *store.Tx, org auth.OrgID) (uses []resource.Use, err error) {
+	all, err := readRecords(ctx, tx, org)
+	for _, r := range all {
+		if kindOf(r.Spec.From).Name != "" {
+			continue // it reads from elsewhere
+		}
+		for _, device := range resource.DevicesInFilter(r.Spec.From) {
+			uses = append(uses, resource.Use{Dependent: r.dependent(), Target: device})
+		}
+	}
+	return uses, err
+}
+
+// dependent does not count a route that is limited to groups as sending, because it loses a device together with its groups.
+func (r *record) dependent() resource.Dependent {
+	return resource.Dependent{Noun: "route", Name: r.name, Section: "routes", Read: "bridge:read", Sends: !r.devices().Limited}
 }
 
 // Ways returns how containment stops routes.

@@ -24,7 +24,7 @@ func (s *Service) Belongings() *access.Handler {
 
 // listChosenContacts leaves out the contacts that have a member's own address. Each of those stops with its member.
 func listChosenContacts(ctx context.Context, tx *store.Tx, org auth.OrgID, _ string, owners access.Owners) ([]access.Belonging, error) {
-	contacts, err := readContacts(ctx, tx, org, `person IS NULL AND NOT disabled`)
+	contacts, err := readContacts(ctx, tx, org, `person IS NULL`)
 	if err != nil || len(contacts) == 0 {
 		return nil, errs.While("list contacts", err)
 	}

@@ -17,6 +17,8 @@ import (
 var contactReferences = []resource.Reference{
 	{Column: "contact.options", Field: "groups", To: resource.ToGroup, Harmless: "a contact checks that it is still the same group",
 		Uses: contactUses(func(o Options, _ string) []string { return o.Groups })},
+	{Column: "contact.options", Field: "where", To: resource.ToDevice, Harmless: "it only narrows what the contact gets",
+		Uses: contactUses(func(o Options, _ string) []string { return resource.DevicesInCondition(o.Where) })},
 	{Column: "contact.options", Field: "rules", To: resource.ToRule, Harmless: "it only narrows what the contact gets",
 		Uses: contactUses(func(o Options, _ string) []string { return o.Rules })},
 	{Column: "contact.person", To: resource.ToMember, Harmless: "the id of a person is never used again",
@@ -41,7 +43,7 @@ func contactUses(targets func(o Options, person string) []string) resource.UsesF
 				continue // a damaged contact gets nothing in any case
 			}
 			section := r.Section()
-			dependent := resource.Dependent{Noun: strings.TrimSuffix(section, "s"), Name: r.Name, Section: section, Read: "alert:read"}
+			dependent := resource.Dependent{Noun: strings.TrimSuffix(section, "s"), Name: r.Name, Section: section, Read: "alert:read", Sends: true}
 			for _, target := range targets(options, r.Person) {
 				all = append(all, resource.Use{Dependent: dependent, Target: target})
 			}

@@ -8,11 +8,15 @@ package handover
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/iam/certificates"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/devices"
@@ -20,6 +24,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/registry"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/operations/erasure"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
@@ -38,7 +43,9 @@ type Request struct {
 	devices.NewHandover
 	// KeepCredentials lets the device's credentials go on working, even if the former customer has issued them.
 	KeepCredentials bool
-	DryRun          bool
+	// KeepSending lets all that names the device go on sending its data, even if that goes to the former customer.
+	KeepSending bool
+	DryRun      bool
 }
 
 // A Result says what a Request has done, or in a dry run would do.
@@ -69,13 +76,15 @@ func (s *Service) HandOver(ctx context.Context, a iam.Actor, org auth.OrgID, r R
 	if err != nil {
 		return result, iam.Outage.Wrap(err)
 	}
-	needsChoice := false
-	if !r.NewCredentials && !r.KeepCredentials {
-		needsChoice, err = s.Registry.Credentials.KnownToCustomer(ctx, a, result.Device)
-		if err != nil {
-			return result, err
-		}
+	senders, err := s.nameSenders(ctx, a, result.Device)
+	if err != nil {
+		return result, err
 	}
+	missing, err := s.missingChoices(ctx, a, r, result.Device, senders)
+	if err != nil {
+		return result, err
+	}
+	needsChoice := len(missing) > 0
 	revokes := r.NewCredentials && (certified || outside)
 	if r.DryRun || revokes || needsChoice { // a hand-over that is refused must not cost the device its certificates
 		if err := s.rehearse(ctx, a, r, &result); err != nil {
@@ -83,8 +92,7 @@ func (s *Service) HandOver(ctx context.Context, a iam.Actor, org auth.OrgID, r R
 		}
 	}
 	if needsChoice && !result.Repeated {
-		return Result{}, errs.E(errs.Conflict, "credentials: the former customer may have issued a token or a certificate of %s that still works; "+
-			"replace them all with --new-credentials, or let them go on working with --keep-credentials", result.Device.Name())
+		return Result{}, errs.E(errs.Conflict, "%s", strings.Join(missing, "; "))
 	}
 	if !r.DryRun {
 		if err := s.carryOut(ctx, a, r, revokes, &result); err != nil {
@@ -92,7 +100,49 @@ func (s *Service) HandOver(ctx context.Context, a iam.Actor, org auth.OrgID, r R
 		}
 	}
 	result.Notes = append(result.Notes, credentialNotes(r.NewCredentials, certified, outside)...)
+	if senders != "" {
+		result.Notes = append(result.Notes, "These name the device, and go on sending its data to the same recipients: "+senders+".")
+	}
 	return result, nil
+}
+
+// namedSenders is how many senders of each kind are named.
+const namedSenders = 20
+
+// nameSenders lists, for use in a sentence, all that names d and sends its data out. It returns "" if there is nothing.
+func (s *Service) nameSenders(ctx context.Context, a iam.Actor, d records.Device) (string, error) {
+	guard := s.Registry.Access
+	all, err := store.Read(ctx, s.DB, func(tx *store.Tx) ([]resource.Dependent, error) {
+		return guard.References().Dependents(ctx, tx, devices.Removal(d.Org, d.Name()))
+	})
+	if err != nil {
+		return "", iam.Outage.Wrap(err)
+	}
+	allowed, err := guard.AllowedForAll(ctx, a, d.Org)
+	if err != nil {
+		return "", err
+	}
+	senders := slices.DeleteFunc(all, func(x resource.Dependent) bool { return !x.Sends })
+	return strings.Join(access.NameDependents(a, allowed, senders, namedSenders), ", "), nil
+}
+
+// missingChoices names each way in which the former customer may keep access to d, unless r says what to do about it.
+func (s *Service) missingChoices(ctx context.Context, a iam.Actor, r Request, d records.Device, senders string) (missing []string, _ error) {
+	if !r.NewCredentials && !r.KeepCredentials {
+		isKnown, err := s.Registry.Credentials.KnownToCustomer(ctx, a, d)
+		if err != nil {
+			return nil, err
+		}
+		if isKnown {
+			missing = append(missing, fmt.Sprintf("credentials: the former customer may have issued a token or a certificate of %s that still works; "+
+				"replace them all with --new-credentials, or let them go on working with --keep-credentials", d.Name()))
+		}
+	}
+	if senders != "" && !r.KeepSending {
+		missing = append(missing, fmt.Sprintf("keep_sending: these name %s, and would send the next customer's data to their present recipients: %s. "+
+			"Change or delete those that are the former customer's, and keep the others with --keep-sending", d.Name(), senders))
+	}
+	return missing, nil
 }
 
 // rehearse runs the transaction and rolls it back.

@@ -29,7 +29,7 @@ const (
 	TextValues   = "texts"
 )
 
-// A Dependent is an alarm rule, a contact, a report or an automation.
+// A Dependent is an alarm rule, a contact, a report, an automation, a link, a route or a bridge.
 type Dependent struct {
 	Noun, Name string
 	Section    string // of configuration files
@@ -37,6 +37,8 @@ type Dependent struct {
 	Read string
 	// Owner may see Name without those permissions. It is KIND:ID, or "".
 	Owner string
+	// Sends says that it passes on the data of the devices that it names, whichever customer has them. A hand-over then needs a choice.
+	Sends bool
 }
 
 // A Use is one value of a Reference.

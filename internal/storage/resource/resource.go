@@ -72,7 +72,7 @@ type Reference struct {
 	// Harmless says why the reference grants no access to a later thing of the same name, or names none. The test then skips its access.
 	Harmless string
 
-	// Uses is set for the references of alarm rules, contacts, reports and automations.
+	// Uses is set for the references of a Dependent.
 	Uses UsesFunc
 	// Rename is set if the reference can follow a new name.
 	Rename RenameFunc

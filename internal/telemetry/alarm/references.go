@@ -15,6 +15,7 @@ import (
 // ruleReferences are the fields of a Rule that name other things.
 var ruleReferences = []resource.Reference{
 	ruleReference("source", resource.ToDevice, func(r Rule) []string { return []string{r.Source} }),
+	ruleReference("where", resource.ToDevice, func(r Rule) []string { return resource.DevicesInCondition(r.Where) }),
 	ruleReference("type", resource.ToType, func(r Rule) []string { return []string{r.Type} }),
 	ruleReference("group", resource.ToGroup, func(r Rule) []string { return []string{r.Group} }),
 	ruleReference("channel", resource.ToChannel, func(r Rule) []string { return []string{r.Channel} }),
@@ -29,7 +30,7 @@ func ruleReference(field, to string, targets func(Rule) []string) resource.Refer
 			return nil, err
 		}
 		for _, r := range rules {
-			dependent := resource.Dependent{Noun: "alarm rule", Name: r.Name, Section: "alarm_rules", Read: "alert:read"}
+			dependent := resource.Dependent{Noun: "alarm rule", Name: r.Name, Section: "alarm_rules", Read: "alert:read", Sends: true}
 			typ := r.Type
 			if ofDevice, _, isDevice := strings.Cut(r.Source, ":"); isDevice {
 				typ = ofDevice

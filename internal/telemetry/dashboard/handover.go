@@ -181,9 +181,11 @@ func noteDeviceLinks(ctx context.Context, tx *store.Tx, org auth.OrgID, h record
 	return fmt.Sprintf("The links for this device (%d) stay with the earlier periods. Make a new one for the next customer.", n), nil
 }
 
+// withOpenLink selects the dashboards that have a link without a group or a device.
+const withOpenLink = `d.id IN (SELECT dashboard FROM dashboard_link WHERE org = $1 AND COALESCE(group_id, '') = '' AND COALESCE(device, '') = '')`
+
 // noteOpenLinks is a devices.HandoverHook. A link without a group or a device belongs to no customer, so only the owner can end it.
 func noteOpenLinks(ctx context.Context, tx *store.Tx, org auth.OrgID, h records.Handover) (string, error) {
-	const withOpenLink = `d.id IN (SELECT dashboard FROM dashboard_link WHERE org = $1 AND COALESCE(group_id, '') = '' AND COALESCE(device, '') = '')`
 	all, err := readDashboards(ctx, tx, org, withOpenLink)
 	if err != nil {
 		return "", err

@@ -12,7 +12,7 @@ import (
 )
 
 // sourceReference declares a field of PanelSource. A report depends on all that the panels of its dashboard show.
-func sourceReference(field, to string, target func(PanelSource) string) resource.Reference {
+func sourceReference(field, to string, targets func(PanelSource) []string) resource.Reference {
 	uses := func(ctx context.Context, tx *store.Tx, org auth.OrgID) (all []resource.Use, err error) {
 		dashboards, err := readDashboards(ctx, tx, org, `TRUE`)
 		if err != nil {
@@ -22,17 +22,41 @@ func sourceReference(field, to string, target func(PanelSource) string) resource
 			for _, panel := range d.Definition.Panels {
 				for _, source := range panel.Sources {
 					source.Type = cmp.Or(source.Type, d.Definition.Type)
-					use := resource.Use{Dashboard: d.ID, Target: target(source), Type: source.Type}
+					use := resource.Use{Dashboard: d.ID, Type: source.Type}
 					if typ, _, isNamed := strings.Cut(source.Device, ":"); isNamed {
 						use.Type = typ
 					}
-					all = append(all, use)
+					for _, use.Target = range targets(source) {
+						all = append(all, use)
+					}
 				}
 			}
 		}
 		return all, nil
 	}
 	return resource.Reference{Column: "dashboard.content", Field: field, To: to, Uses: uses, Harmless: "a panel shows what its viewer may see"}
+}
+
+// openLinkUses returns the devices that the links without a group or a device show by name. Such a link shows all customers' periods.
+func openLinkUses(ctx context.Context, tx *store.Tx, org auth.OrgID) (all []resource.Use, _ error) {
+	dashboards, err := readDashboards(ctx, tx, org, withOpenLink)
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range dashboards {
+		dependent := resource.Dependent{Noun: "linked dashboard", Name: d.Definition.Name, Section: "dashboards", Read: "type:write", Sends: true}
+		for _, panel := range d.Definition.Panels {
+			for _, source := range panel.Sources {
+				if source.Group != "" {
+					continue // it shows only that group's periods
+				}
+				for _, device := range append(resource.DevicesInCondition(source.Where), source.Device) {
+					all = append(all, resource.Use{Dependent: dependent, Target: device})
+				}
+			}
+		}
+	}
+	return all, nil
 }
 
 // removal describes the deletion of d.

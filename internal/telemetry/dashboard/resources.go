@@ -32,10 +32,11 @@ var Resources = []resource.Resource{{
 	Tables: resource.Tables{Org: "dashboard dashboard_group"},
 	References: []resource.Reference{
 		{Column: "dashboard_group.group_id", To: "resource group"},
-		sourceReference("device", resource.ToDevice, func(s PanelSource) string { return s.Device }),
-		sourceReference("type", resource.ToType, func(s PanelSource) string { return s.Type }),
-		sourceReference("group", resource.ToGroup, func(s PanelSource) string { return s.Group }),
-		sourceReference("channel", resource.ToChannel, func(s PanelSource) string { return s.Channel }),
+		sourceReference("device", resource.ToDevice, func(s PanelSource) []string { return []string{s.Device} }),
+		sourceReference("where", resource.ToDevice, func(s PanelSource) []string { return resource.DevicesInCondition(s.Where) }),
+		sourceReference("type", resource.ToType, func(s PanelSource) []string { return []string{s.Type} }),
+		sourceReference("group", resource.ToGroup, func(s PanelSource) []string { return []string{s.Group} }),
+		sourceReference("channel", resource.ToChannel, func(s PanelSource) []string { return []string{s.Channel} }),
 	},
 	PersonRows: []resource.PersonRows{{Table: "dashboard", Where: `person = $1`, Export: "org name content created_at"}},
 	Export:     []resource.Part{{Name: "dashboards", Path: "/dashboards"}},
@@ -68,6 +69,7 @@ var Resources = []resource.Resource{{
 	References: []resource.Reference{
 		{Column: "dashboard_link.group_id", To: "resource group"},
 		{Column: "dashboard_link.device", To: "device"},
+		{Column: "dashboard_link.dashboard", To: resource.ToDevice, Uses: openLinkUses, Harmless: "a link shows no more than its reach"},
 	},
 	DeviceRows: []resource.DeviceRows{{Table: "dashboard_link", Erase: eraseLinks}},
 	PersonRows: []resource.PersonRows{

@@ -38,7 +38,7 @@ type AuditEvent struct {
 
 	OrgName    string `json:"org_name,omitempty" doc:"The present name of the organisation."`
 	ActorName  string `json:"actor_name,omitempty" doc:"The name of the actor, if that is a person or an API key, also after they have left."`
-	TargetName string `json:"target_name,omitempty" doc:"The name of the target, if that is a person, an API key or the organisation."`
+	TargetName string `json:"target_name,omitempty" doc:"The name of the target, if target is an id or another spelling."`
 
 	Pseudonym string `json:"pseudonym,omitempty" doc:"What stands for the actor, if that is a person who was deleted."`
 	Redacted  bool   `json:"redacted,omitempty" doc:"A deleted person's data was removed from it."`

@@ -26,6 +26,7 @@ type NewHandover struct {
 	Metadata        map[string]any `json:"metadata,omitempty" doc:"A merge patch for the device's metadata, for groups with conditions."`
 	NewCredentials  bool           `json:"new_credentials,omitempty" doc:"Replace its token, and end its certificates and enrolment tokens."`
 	KeepCredentials bool           `json:"keep_credentials,omitempty" doc:"Keep them. One of the two is required if a customer may have issued them."`
+	KeepSending     bool           `json:"keep_sending,omitempty" doc:"Required while an alarm rule, a report, a route or the like names the device."`
 	DryRun          bool           `json:"dry_run,omitempty" doc:"Say what would happen, and change nothing."`
 }
 
@@ -55,7 +56,7 @@ func (s *server) handOverDevice(ctx context.Context, actor iam.Actor, in *struct
 	Body NewHandover
 }) (*body[HandoverResult], error) {
 	b := in.Body
-	r := handover.Request{KeepCredentials: b.KeepCredentials, DryRun: b.DryRun}
+	r := handover.Request{KeepCredentials: b.KeepCredentials, KeepSending: b.KeepSending, DryRun: b.DryRun}
 	r.NewHandover = devices.NewHandover{Device: records.DeviceName{Type: in.Type, ID: in.ID}, To: b.To, From: b.From, Date: b.Date}
 	r.NewCredentials = b.NewCredentials
 	if len(b.Metadata) > 0 {

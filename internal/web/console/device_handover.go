@@ -81,6 +81,8 @@ func handoverForm(r *http.Request) []input {
 			Choices: []choice{
 				{"check", "stay valid, unless a customer has issued them"}, {"replace", "end now, and it gets a new token"}, {"keep", "stay valid in any case"},
 			}},
+		{Name: "sending", Label: "Alarm rules, reports, routes and links that name it", Value: posted(r, "sending"),
+			Choices: []choice{{"check", "are listed, and stop the hand-over"}, {"keep", "go on sending its data"}}},
 	}
 }
 
@@ -90,6 +92,7 @@ func (s *server) handOverPosted(r *http.Request, actor iam.Actor, p *handoverPag
 	request.From = strings.Fields(strings.ReplaceAll(posted(r, "from"), ",", " "))
 	request.NewCredentials = posted(r, "credentials") == "replace"
 	request.KeepCredentials = posted(r, "credentials") == "keep"
+	request.KeepSending = posted(r, "sending") == "keep"
 	request.Date, err = formTime(r, "date")
 	if err != nil {
 		return err

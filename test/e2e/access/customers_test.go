@@ -23,8 +23,8 @@ import (
 // This file has the fixture of the tests of the borders between the customers of one organisation.
 
 // newCustomerSite returns a site with the gateway type hub, and the groups north and south, which follow metadata.customer.
-func newCustomerSite(t *testing.T) (*site, *account) {
-	s := newSite(t, "iot-2")
+func newCustomerSite(t *testing.T, settings ...string) (*site, *account) {
+	s := newSite(t, "iot-2", settings...)
 	s.operator.succeeds("POST /types", object{"id": "hub", "class": "Gateway"})
 	s.createGroupOf("north", "north")
 	s.createGroupOf("south", "south")

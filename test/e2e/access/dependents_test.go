@@ -10,6 +10,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/operations/catalog"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
 // A dependency makes something depend on a namesake through one reference. It returns what a warning calls that, and how to remove the namesake.
@@ -20,6 +21,9 @@ var dependencies = map[string]dependency{
 	"alarm_rule.definition source > device":        func(n namesake) (string, func() answer) { return n.rule(object{"device": n.device}), n.deleteDevice },
 	"alarm_rule.definition type > device type":     func(n namesake) (string, func() answer) { return n.rule(object{"type": n.name}), n.deleteType },
 	"alarm_rule.definition group > resource group": func(n namesake) (string, func() answer) { return n.rule(object{"group": n.name}), n.deleteGroup },
+	"alarm_rule.definition where > device": func(n namesake) (string, func() answer) {
+		return n.rule(object{"where": fmt.Sprintf("id = %q", n.name)}), n.deleteDevice
+	},
 	"alarm_rule.definition channel > history": func(n namesake) (string, func() answer) {
 		return n.rule(object{"type": n.name}), n.formula()
 	},
@@ -35,6 +39,9 @@ var dependencies = map[string]dependency{
 	"contact.options groups > resource group": func(n namesake) (string, func() answer) {
 		return n.contact(object{"groups": []string{n.name}}), n.deleteGroup
 	},
+	"contact.options where > device": func(n namesake) (string, func() answer) {
+		return n.contact(object{"where": fmt.Sprintf(`id in ("other", %q)`, n.name)}), n.deleteDevice
+	},
 	"contact.options rules > alarm": func(n namesake) (string, func() answer) {
 		n.rule(nil)
 		return n.contact(object{"rules": []string{n.name}}), n.deletes("/alarm-rules/" + n.name)
@@ -48,6 +55,21 @@ var dependencies = map[string]dependency{
 		const from, to = "iot-2/type/+/id/+/evt/e/fmt/json", "topic:iot-2/type/{type}/id/{device}/cmd/c/fmt/json"
 		n.operator.succeeds("POST /routes", object{"name": n.name, "from": from, "to": to, "groups": []string{n.name}})
 		return fmt.Sprintf("route %q", n.name), n.deleteGroup
+	},
+	"route.body from > device": func(n namesake) (string, func() answer) {
+		n.operator.succeeds("POST /routes", object{"name": n.name, "from": n.events(), "to": n.hooks.URL + "/" + n.name})
+		return fmt.Sprintf("route %q", n.name), n.deleteDevice
+	},
+	"bridge.settings routes > device": func(n namesake) (string, func() answer) {
+		n.operator.succeeds("POST /bridges", n.bridge(n.events()))
+		return fmt.Sprintf("bridge %q", n.name), n.deleteDevice
+	},
+	"outlet.body instanceId > device": func(n namesake) (string, func() answer) {
+		key := n.keyIn(n.operator.succeeds("POST /apps", object{"name": n.name, "role": "owner"}))
+		chosen := object{"ruleId": "*", "logicalInterfaceId": "*", "typeId": n.name, "instanceId": n.name}
+		trigger := object{"name": n.name, "type": "rule", "configuration": chosen}
+		key.succeeds("POST /api/v0002/actions/"+n.action(key)+"/triggers", trigger)
+		return fmt.Sprintf("action %q", n.name), n.deleteDevice
 	},
 
 	"automation.group_id > resource group": func(n namesake) (string, func() answer) {
@@ -90,17 +112,28 @@ var dependencies = map[string]dependency{
 	"dashboard.content type > device type":     func(n namesake) (string, func() answer) { return n.report(object{"type": n.name}), n.deleteType },
 	"dashboard.content group > resource group": func(n namesake) (string, func() answer) { return n.report(object{"group": n.name}), n.deleteGroup },
 	"dashboard.content channel > history":      func(n namesake) (string, func() answer) { return n.report(object{"type": n.name}), n.formula() },
+	"dashboard.content where > device": func(n namesake) (string, func() answer) {
+		return n.report(object{"where": fmt.Sprintf("id = %q", n.name)}), n.deleteDevice
+	},
+	"dashboard_link.dashboard > device": func(n namesake) (string, func() answer) {
+		n.operator.succeeds("POST "+n.panelOf(object{"device": n.device})+"/links", object{})
+		return fmt.Sprintf("linked dashboard %q", n.name), n.deleteDevice
+	},
+}
+
+func keyOf(r resource.Reference) string {
+	return strings.TrimSpace(r.Column+" "+r.Field) + " > " + r.To
 }
 
 func TestRemovalNamesWhatDependsOnIt(t *testing.T) {
 	t.Parallel()
-	s, _ := newCustomerSite(t)
+	s, _ := newCustomerSite(t, toOwnReceiver...)
 	untried := maps.Clone(dependencies)
 	for i, reference := range catalog.References {
 		if reference.Uses == nil {
 			continue
 		}
-		key := strings.TrimSpace(reference.Column+" "+reference.Field) + " > " + reference.To
+		key := keyOf(reference)
 		depend := dependencies[key]
 		if depend == nil {
 			t.Errorf("%s has no case; add one to dependencies", key)
@@ -115,6 +148,30 @@ func TestRemovalNamesWhatDependsOnIt(t *testing.T) {
 	}
 	for key := range untried {
 		t.Errorf("%s is not declared", key)
+	}
+}
+
+func TestHandOverNeedsAChoiceForAllThatSendsTheDevicesData(t *testing.T) {
+	t.Parallel()
+	s, owner := newCustomerSite(t, toOwnReceiver...)
+	for i, reference := range catalog.References {
+		if reference.To != resource.ToDevice || reference.Uses == nil {
+			continue
+		}
+		n := s.newNamesake(fmt.Sprint("moved-", i))
+		dependent, _ := dependencies[keyOf(reference)](n)
+		request := "POST " + devicePath(n.device) + "/handovers"
+		handover := object{"to": "north", "from": []string{n.name}, "metadata": object{"customer": "north"}}
+		if reference.Column == "automation_device.device" { // it sends to the device
+			owner.succeeds(request, handover)
+			continue
+		}
+		quoted := strings.ReplaceAll(dependent, `"`, `\"`)
+		owner.isRefused(request, handover, quoted)
+		handover["keep_sending"] = true
+		if kept := owner.succeeds(request, handover).body; !strings.Contains(kept, quoted) {
+			t.Errorf("%s: the notes should name %s: %s", keyOf(reference), dependent, kept)
+		}
 	}
 }
 
@@ -225,11 +282,31 @@ func (n namesake) automation(by *account, fields object) string {
 // report creates a contact, a dashboard with one source, and the report of that to the contact.
 func (n namesake) report(source object) string {
 	n.contact(nil)
+	n.panelOf(source)
+	n.create(n.operator, "/automations", object{"at": "06:00", "zone": "UTC", "report": n.name, "to": []string{n.name}}, nil)
+	return fmt.Sprintf("report %q", n.name)
+}
+
+// panelOf creates a dashboard with one source, and returns its path.
+func (n namesake) panelOf(source object) string {
 	source["channel"] = n.name
 	panels := []object{{"kind": "series", "sources": []object{source}}}
 	n.create(n.operator, "/dashboards", object{"panels": panels, "sharing": object{"audience": "org"}}, nil)
-	n.create(n.operator, "/automations", object{"at": "06:00", "zone": "UTC", "report": n.name, "to": []string{n.name}}, nil)
-	return fmt.Sprintf("report %q", n.name)
+	return "/dashboards/" + n.idOfDashboard()
+}
+
+// events returns the filter for the events of the namesake's device.
+func (n namesake) events() string { return "iot-2/type/" + n.name + "/id/" + n.name + "/evt/+/fmt/+" }
+
+// bridge returns a bridge to the site's own receiver, which is no broker.
+func (n namesake) bridge(filter string) object {
+	return object{"name": n.name, "address": n.hooks.Listener.Addr().String(), "routes": []object{{"direction": "out", "filter": filter, "qos": 1}}}
+}
+
+// action creates one of Watson's actions, and returns its id.
+func (n namesake) action(key *account) string {
+	action := object{"name": n.name, "type": "webhook", "enabled": true, "configuration": object{"targetUrl": n.hooks.URL}}
+	return key.succeeds("POST /api/v0002/actions", action).text("id")
 }
 
 // formula gives the namesake's type a computed channel, and returns how to remove that.

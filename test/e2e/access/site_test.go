@@ -55,9 +55,10 @@ type source struct {
 	login  login
 }
 
-func newSite(t *testing.T, profileName string) *site {
+// newSite starts a site. settings are further lines of its configuration file.
+func newSite(t *testing.T, profileName string, settings ...string) *site {
 	s := &site{t: t, profile: profileName, mail: mailbox.New(t, mailbox.Options{}), hooks: newReceiver(t)}
-	s.Server = server.Start(t, filepath.Join(t.TempDir(), "data"), "--config", s.writeConfig())
+	s.Server = server.Start(t, filepath.Join(t.TempDir(), "data"), "--config", s.writeConfig(settings))
 	s.http = &http.Client{
 		Transport:     &http.Transport{TLSClientConfig: s.TLS(), MaxIdleConnsPerHost: 4},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -86,7 +87,7 @@ func newSite(t *testing.T, profileName string) *site {
 	return s
 }
 
-func (s *site) writeConfig() string {
+func (s *site) writeConfig(settings []string) string {
 	dir := s.t.TempDir()
 	ca, config := filepath.Join(dir, "webhooks.pem"), filepath.Join(dir, "keepmq.yaml")
 	require.OK(s.t, os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.hooks.Certificate().Raw}), 0o600))
@@ -95,10 +96,14 @@ func (s *site) writeConfig() string {
   webhook_allow: [127.0.0.1/32]
   webhook_ca: %s
   mail: {server: %q, from: keepmq@example.org, ca: %s}
+%s
 `
-	require.OK(s.t, os.WriteFile(config, fmt.Appendf(nil, text, operatorAddress, ca, s.mail.Addr, s.mail.CA(s.t)), 0o600))
+	require.OK(s.t, os.WriteFile(config, fmt.Appendf(nil, text, operatorAddress, ca, s.mail.Addr, s.mail.CA(s.t), strings.Join(settings, "\n")), 0o600))
 	return config
 }
+
+// toOwnReceiver are the settings that let routes and bridges connect to the site's receiver.
+var toOwnReceiver = []string{"routes: {allow: [127.0.0.1/32]}", "bridges: {allow: [127.0.0.1/32]}"}
 
 // operatorAddress gets the alerts of all organisations.
 const operatorAddress = "operator@example.com"
