@@ -18,11 +18,11 @@ const GoneBeforeBinding = -1
 // GroupCreated returns when a group was created, in microseconds, or 0 if there is none or it is being deleted.
 func GroupCreated(ctx context.Context, tx *store.Tx, org auth.OrgID, id string) (int64, error) {
 	g, err := ReadGroup(ctx, tx, org, id)
-	if err != nil && errs.CodeOf(err) != errs.NotFound {
-		return 0, err
+	if errs.CodeOf(err) == errs.NotFound {
+		return 0, nil
 	}
 	if err != nil || g.State == GroupDeleting {
-		return 0, nil
+		return 0, err
 	}
 	return g.Created.UnixMicro(), nil
 }
