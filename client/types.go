@@ -3158,6 +3158,7 @@ type MappedValue struct {
 
 // Mapping is as the API has it.
 type Mapping struct {
+	Adopt               []string `json:"adopt,omitzero"`                 // Tags that become metadata of a new device, such as tags.site.
 	AWSShadow           bool     `json:"aws_shadow,omitzero"`            // Gives each device the topics of AWS IoT's shadow service, with its id as the thing's name.
 	Commands            []string `json:"commands,omitzero"`              // Templates such as site/cmd/{device}/{command}. Their messages are not recorded.
 	Confine             bool     `json:"confine,omitzero"`               // Limits each device's own credential to its own topics. Takes the permission rule:write.
@@ -3176,6 +3177,7 @@ type Mapping struct {
 	Replies             []string `json:"replies,omitzero"`               // Templates of the topics on which devices reply to commands, such as site/reply/{device}/{command}.
 	State               string   `json:"state,omitzero"`                 // The template with which the topics of desired state begin, such as site/state/{device}.
 	TimeField           string   `json:"time_field,omitzero"`            // The path of an event's time, with dots, or none for the time of arrival. Default: ts, time or timestamp.
+	Where               string   `json:"where,omitzero"`                 // The condition for the new devices that it takes. With one, types can share a preset.
 }
 
 // MappingPreset is as the API has it.
@@ -3803,12 +3805,13 @@ type NewSupport struct {
 
 // NewUser is as the API has it.
 type NewUser struct {
-	Clients            []string `json:"clients,omitzero"`             // The client identifiers that %c may stand for in rules; its name if absent. Each belongs to one user.
-	Name               string   `json:"name"`                         // Up to 256 bytes without control or invisible characters. In a home: up to 64 letters, digits and . _ @ -
-	PasswordHash       string   `json:"password_hash,omitzero"`       // An existing password hash: bcrypt, PBKDF2 with SHA-512 (mosquitto_passwd) or argon2id. KeepMQ rehashes it at the first connect. Absent: a password is generated.
-	RequireCertificate bool     `json:"require_certificate,omitzero"` // It must show a certificate of the organisation's own authority.
-	Role               string   `json:"role,omitzero"`                // Required in a home. Rules there only list the roots of its devices besides its name, such as publish on light/#.
-	Rules              []Rule   `json:"rules,omitzero"`               // Without any, the organisation's rules apply. If it has none either, the user may use every topic that does not begin with $.
+	Clients            []string       `json:"clients,omitzero"`             // The client identifiers that %c may stand for in rules; its name if absent. Each belongs to one user.
+	Metadata           map[string]any `json:"metadata,omitzero"`            // The devices that it registers inherit this; up to 8 KiB. Takes the permission device:write.
+	Name               string         `json:"name"`                         // Up to 256 bytes without control or invisible characters. In a home: up to 64 letters, digits and . _ @ -
+	PasswordHash       string         `json:"password_hash,omitzero"`       // An existing password hash: bcrypt, PBKDF2 with SHA-512 (mosquitto_passwd) or argon2id. KeepMQ rehashes it at the first connect. Absent: a password is generated.
+	RequireCertificate bool           `json:"require_certificate,omitzero"` // It must show a certificate of the organisation's own authority.
+	Role               string         `json:"role,omitzero"`                // Required in a home. Rules there only list the roots of its devices besides its name, such as publish on light/#.
+	Rules              []Rule         `json:"rules,omitzero"`               // Without any, the organisation's rules apply. If it has none either, the user may use every topic that does not begin with $.
 }
 
 // NodeKey is as the API has it.
@@ -5207,24 +5210,26 @@ type UploadFile struct {
 
 // User is as the API has it.
 type User struct {
-	Clients            []string  `json:"clients,omitzero"` // The client identifiers that %c may stand for. Not in lists.
-	Created            time.Time `json:"created"`
-	Disabled           bool      `json:"disabled"`
-	Imported           bool      `json:"imported,omitzero"` // It has not connected yet since its password was imported.
-	Name               string    `json:"name"`
-	RequireCertificate bool      `json:"require_certificate,omitzero"` // It must show a certificate of the organisation's own authority.
-	Role               string    `json:"role,omitzero"`                // In a home: an actor watches and sends commands, a provider has devices, a bridge does both.
-	Rules              []Rule    `json:"rules"`                        // They follow the organisation's rules. The last match decides, and no match means denied.
-	Username           string    `json:"username"`                     // The MQTT user name with which it connects: organisation/name, or the name alone in the default organisation.
+	Clients            []string       `json:"clients,omitzero"` // The client identifiers that %c may stand for. Not in lists.
+	Created            time.Time      `json:"created"`
+	Disabled           bool           `json:"disabled"`
+	Imported           bool           `json:"imported,omitzero"` // It has not connected yet since its password was imported.
+	Metadata           map[string]any `json:"metadata,omitzero"` // The devices that it registers inherit this. Not in lists.
+	Name               string         `json:"name"`
+	RequireCertificate bool           `json:"require_certificate,omitzero"` // It must show a certificate of the organisation's own authority.
+	Role               string         `json:"role,omitzero"`                // In a home: an actor watches and sends commands, a provider has devices, a bridge does both.
+	Rules              []Rule         `json:"rules"`                        // They follow the organisation's rules. The last match decides, and no match means denied.
+	Username           string         `json:"username"`                     // The MQTT user name with which it connects: organisation/name, or the name alone in the default organisation.
 }
 
 // UserChange is as the API has it.
 type UserChange struct {
-	Clients            []string `json:"clients,omitzero"`             // Replaces the client identifiers that %c may stand for.
-	Disabled           *bool    `json:"disabled,omitzero"`            // Disabled: connections are closed at once and new ones refused.
-	RequireCertificate *bool    `json:"require_certificate,omitzero"` // If true, its connections without a client certificate end.
-	Role               *string  `json:"role,omitzero"`                // The user's role in a home.
-	Rules              []Rule   `json:"rules,omitzero"`               // Replaces the user's own rules. If empty, only the organisation's apply.
+	Clients            []string       `json:"clients,omitzero"`             // Replaces the client identifiers that %c may stand for.
+	Disabled           *bool          `json:"disabled,omitzero"`            // Disabled: connections are closed at once and new ones refused.
+	MetadataPatch      map[string]any `json:"metadata_patch,omitzero"`      // Changes these keys of its metadata; null removes one. Existing devices keep theirs.
+	RequireCertificate *bool          `json:"require_certificate,omitzero"` // If true, its connections without a client certificate end.
+	Role               *string        `json:"role,omitzero"`                // The user's role in a home.
+	Rules              []Rule         `json:"rules,omitzero"`               // Replaces the user's own rules. If empty, only the organisation's apply.
 }
 
 // UserProperty is as the API has it.
@@ -5235,16 +5240,17 @@ type UserProperty struct {
 
 // UserWithPassword is as the API has it.
 type UserWithPassword struct {
-	Clients            []string  `json:"clients,omitzero"` // The client identifiers that %c may stand for. Not in lists.
-	Created            time.Time `json:"created"`
-	Disabled           bool      `json:"disabled"`
-	Imported           bool      `json:"imported,omitzero"` // It has not connected yet since its password was imported.
-	Name               string    `json:"name"`
-	Password           string    `json:"password,omitzero"`            // Shown this once; the server keeps a hash only. Absent where the password was imported.
-	RequireCertificate bool      `json:"require_certificate,omitzero"` // It must show a certificate of the organisation's own authority.
-	Role               string    `json:"role,omitzero"`                // In a home: an actor watches and sends commands, a provider has devices, a bridge does both.
-	Rules              []Rule    `json:"rules"`                        // They follow the organisation's rules. The last match decides, and no match means denied.
-	Username           string    `json:"username"`                     // The MQTT user name with which it connects: organisation/name, or the name alone in the default organisation.
+	Clients            []string       `json:"clients,omitzero"` // The client identifiers that %c may stand for. Not in lists.
+	Created            time.Time      `json:"created"`
+	Disabled           bool           `json:"disabled"`
+	Imported           bool           `json:"imported,omitzero"` // It has not connected yet since its password was imported.
+	Metadata           map[string]any `json:"metadata,omitzero"` // The devices that it registers inherit this. Not in lists.
+	Name               string         `json:"name"`
+	Password           string         `json:"password,omitzero"`            // Shown this once; the server keeps a hash only. Absent where the password was imported.
+	RequireCertificate bool           `json:"require_certificate,omitzero"` // It must show a certificate of the organisation's own authority.
+	Role               string         `json:"role,omitzero"`                // In a home: an actor watches and sends commands, a provider has devices, a bridge does both.
+	Rules              []Rule         `json:"rules"`                        // They follow the organisation's rules. The last match decides, and no match means denied.
+	Username           string         `json:"username"`                     // The MQTT user name with which it connects: organisation/name, or the name alone in the default organisation.
 }
 
 // Verdict is as the API has it.

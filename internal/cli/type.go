@@ -31,12 +31,22 @@ func typeCreate(e *env) *cobra.Command {
 	var topics mappingFlags
 	c := newCommand("create ID", "Create a device type", args(1, 1))
 	c.Example = "  keepmq type create sensor\n  keepmq type create plug --preset tasmota\n" +
+		"  keepmq type create pressure --from lora --where 'model = \"Milesight EM500-PP\"'\n" +
 		"  keepmq type create meter --events 'site/+/{device}/data' --commands 'site/cmd/{device}/{command}'"
 	c.Flags().BoolVar(&gateway, "gateway", false, "its devices are gateways, which act for devices attached to them")
 	c.Flags().Int64Var(&in.CertificateHours, "certificate-hours", 0, certificateHours)
 	c.Flags().StringVar(&in.Description, "description", "", "a name or description to display")
+	from := c.Flags().String("from", "", "share the topics of this type; all but one of those that do need --where")
 	topics.add(c)
-	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
+	c.MarkFlagsMutuallyExclusive("from", "preset")
+	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) (err error) {
+		if c.Flags().Changed("from") {
+			in.Mapping, err = r.api().GetMapping(ctx, r.org, *from)
+			if err != nil {
+				return err
+			}
+			in.Mapping.Where, in.Mapping.Adopt, in.Mapping.Register, in.Mapping.KnownOnly = "", nil, 0, false
+		}
 		in.ID, in.Class = a[0], "Device"
 		if gateway {
 			in.Class = "Gateway"

@@ -43,6 +43,8 @@ func (f *mappingFlags) add(c *cobra.Command) {
 	flags.Var(duration.NewFlag(&f.offlineAfter, 0), "offline-after", "a device is offline after this much silence, not when its connection ends")
 	flags.StringVar(&m.TimeField, "time-field", "", "the field with an event's time, such as meta.measured, if it is not ts, time or timestamp; none: use arrival")
 	flags.Int64Var(&m.Register, "register", mapping.DefaultRegister, "register unknown devices until the type has this many; 0: never")
+	flags.StringVar(&m.Where, "where", "", "take only the new devices that meet a condition, so that other types can share the preset's topics")
+	flags.StringArrayVar(&m.Adopt, "adopt", nil, "a tag that becomes metadata of a new device, such as tags.site; may be repeated")
 	flags.BoolVar(&m.ConvertIds, "convert-ids", false, "make ids from names that are not valid ones, such as those with blanks")
 	flags.BoolVar(&m.Confine, "confine", false, "limit each device's own credential to its own topics")
 	if c.Name() == "set" {
@@ -59,7 +61,7 @@ func (f *mappingFlags) over(c *cobra.Command, m client.Mapping) (client.Mapping,
 		return c.Flags().Changed(name)
 	}
 	if given("preset") {
-		m = client.Mapping{Preset: f.given.Preset, Register: m.Register, KnownOnly: m.KnownOnly, Confine: m.Confine}
+		m = client.Mapping{Preset: f.given.Preset, Register: m.Register, KnownOnly: m.KnownOnly, Confine: m.Confine, Where: m.Where}
 	}
 	if given("prefix") { // the preset fills these in again
 		m.Prefix, m.Events, m.Presence, m.Commands, m.Metadata, m.Ignore = f.given.Prefix, nil, nil, nil, nil, nil
@@ -77,6 +79,8 @@ func (f *mappingFlags) over(c *cobra.Command, m client.Mapping) (client.Mapping,
 	takeIf(given("time-field"), &m.TimeField, f.given.TimeField)
 	takeIf(given("register"), &m.Register, f.given.Register)
 	takeIf(given("register"), &m.KnownOnly, f.given.Register == 0)
+	takeIf(given("where"), &m.Where, f.given.Where)
+	takeIf(given("adopt"), &m.Adopt, f.templates(m.Adopt, f.given.Adopt))
 	takeIf(given("convert-ids"), &m.ConvertIds, f.given.ConvertIds)
 	takeIf(given("confine"), &m.Confine, f.given.Confine)
 	return m, changed
@@ -114,7 +118,8 @@ func mappingFacts(m client.Mapping) []string {
 		"State", m.State, "AWS shadow", yes[m.AWSShadow],
 		"Metadata", strings.Join(m.Metadata, "  "), "Ignores", strings.Join(m.Ignore, "  "),
 		"Online", m.Online, "Offline", m.Offline, "Offline after", silence, "Time field", m.TimeField,
-		"Registers", registers, "Converts ids", yes[m.ConvertIds], "Confines", yes[m.Confine],
+		"Registers", registers, "Where", m.Where, "Adopts", strings.Join(m.Adopt, "  "),
+		"Converts ids", yes[m.ConvertIds], "Confines", yes[m.Confine],
 	}
 }
 

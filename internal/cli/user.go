@@ -2,12 +2,14 @@ package cli
 
 import (
 	"context"
+	"encoding/json"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/device/desired/document"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
@@ -33,7 +35,7 @@ func (e *env) printUserWithPassword(x client.User, password string) error {
 	}
 	return e.facts("User", x.Name, "User name", x.Username, "State", state(x.Disabled), "Created", day(x.Created),
 		"Role", x.Role, "Rules", strings.Join(ruleLines(x.Rules), "; "),
-		"Client ids", strings.Join(x.Clients, " "), "Certificate", certificate, "Password", password)
+		"Client ids", strings.Join(x.Clients, " "), "Metadata", metadataText(x.Metadata), "Certificate", certificate, "Password", password)
 }
 
 func userCreate(e *env) *cobra.Command {
@@ -49,10 +51,15 @@ func userCreate(e *env) *cobra.Command {
 	c.Flags().StringVar(&in.Role, "role", "", "in a home: actor, provider or bridge")
 	c.Flags().StringArrayVar(&in.Clients, "client", nil, "a client id that %c may stand for (default: the user's name); repeatable")
 	c.Flags().BoolVar(&in.RequireCertificate, "require-certificate", false, "refuse the user unless it shows a client certificate")
+	set := c.Flags().StringArray("set", nil, setUserMetadata)
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		rules, err := parseRules(lines)
 		if err != nil {
 			return err
+		}
+		fields, err := metadataField("metadata", *set, nil)
+		if err != nil {
+			return usage(c, "%v", err)
 		}
 		in.Name, in.Rules = a[0], rules
 		if hashed {
@@ -62,7 +69,7 @@ func userCreate(e *env) *cobra.Command {
 			}
 			in.PasswordHash = hash.Reveal()
 		}
-		created, err := r.api().CreateUser(ctx, r.org, in)
+		created, err := r.apiWith(fields).CreateUser(ctx, r.org, in)
 		return answerOf(reread[client.User](e, err)).print(e, func(u client.User) error {
 			if err := e.printUserWithPassword(u, created.Password); err != nil {
 				return err
@@ -73,6 +80,27 @@ func userCreate(e *env) *cobra.Command {
 			return e.printUserLine(ctx, r, created)
 		})
 	})
+}
+
+const setUserMetadata = "metadata for the devices that it registers, as KEY=VALUE; a value that is not JSON is a text; repeatable"
+
+// metadataField returns the field of a request that sets and removes keys of the metadata, or nil if there are none.
+func metadataField(name string, set, unset []string) (explicit, error) {
+	if len(set)+len(unset) == 0 {
+		return nil, nil
+	}
+	patch, err := metadataPatch(set, unset)
+	if err != nil {
+		return nil, err
+	}
+	return explicit{name: json.RawMessage(patch.JSON())}, nil
+}
+
+func metadataText(metadata map[string]any) string {
+	if len(metadata) == 0 {
+		return ""
+	}
+	return string(document.Encode(metadata))
 }
 
 func userList(e *env) *cobra.Command {
@@ -86,13 +114,15 @@ func userSet(e *env) *cobra.Command {
 	var lines, clients []string
 	var role string
 	var certificate bool
-	c := newCommand("set NAME", "Replace an MQTT user's rules, role or client ids", args(1, 1))
+	c := newCommand("set NAME", "Change an MQTT user's rules, role, client ids or metadata", args(1, 1))
 	c.Long = ruleHelp
 	c.Example = `  keepmq user set anna --rule "allow write sensors/%u/#" --rule "allow read sensors/#"`
 	c.Flags().StringArrayVar(&lines, "rule", nil, "a topic rule; repeatable")
 	c.Flags().StringArrayVar(&clients, "client", nil, "a client id that %c may stand for; repeatable")
 	c.Flags().StringVar(&role, "role", "", "in a home: actor, provider or bridge")
 	c.Flags().BoolVar(&certificate, "require-certificate", false, "refuse the user unless it shows a client certificate")
+	set := c.Flags().StringArray("set", nil, setUserMetadata)
+	unset := c.Flags().StringArray("unset", nil, "remove one key of the metadata; repeatable")
 	return withRun(c, func(ctx context.Context, a []string) error {
 		rules, err := parseRules(lines)
 		if err != nil {
@@ -104,14 +134,18 @@ func userSet(e *env) *cobra.Command {
 			Role:               unlessZero(role),
 			RequireCertificate: ifGiven(c, "require-certificate", certificate),
 		}
-		if isZero(change) {
-			return usage(c, "give --rule, --role, --client or --require-certificate")
+		fields, err := metadataField("metadata_patch", *set, *unset)
+		if err != nil {
+			return usage(c, "%v", err)
+		}
+		if isZero(change) && fields == nil {
+			return usage(c, "give --rule, --role, --client, --set, --unset or --require-certificate")
 		}
 		r, err := e.inOrg(ctx)
 		if err != nil {
 			return err
 		}
-		return answerOf(r.api().UpdateUser(ctx, r.org, a[0], change)).print(e, e.printUser)
+		return answerOf(r.apiWith(fields).UpdateUser(ctx, r.org, a[0], change)).print(e, e.printUser)
 	})
 }
 

@@ -64,6 +64,10 @@ func (s *Service) recognise(ctx context.Context, m *engine.Message) (match mappi
 		return match, false, err
 	}
 	match, isReply = matchReply(table, m.Topic)
+	match.Type, _, err = records.FindType(ctx, s.cfg.DB, m.Org, table, match.Type, match.Device)
+	if err != nil {
+		return match, false, err
+	}
 	if !isReply || kind == auth.Device || kind == auth.Gateway {
 		return match, isReply, nil
 	}

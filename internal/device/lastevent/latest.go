@@ -324,7 +324,7 @@ func (s *Service) writeFeed(ctx context.Context, org auth.OrgID, f *feed) error 
 		some := left[:min(len(left), atOnce)]
 		err := store.UpdateShared(ctx, s.DB, len(some)*store.SharedRows/atOnce, func(tx *store.Tx) error {
 			// Without a context that can end, a statement needs no goroutine. tx ends with ctx anyway.
-			return writeDevices(context.WithoutCancel(ctx), tx, sealer, org, some, all)
+			return writeDevices(context.WithoutCancel(ctx), tx, sealer, org, f.topics.Load(), some, all)
 		})
 		if err != nil {
 			return err
@@ -334,8 +334,8 @@ func (s *Service) writeFeed(ctx context.Context, org auth.OrgID, f *feed) error 
 	return nil
 }
 
-func writeDevices(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, org auth.OrgID, some []records.DeviceName,
-	all map[records.DeviceName][]arrived) error {
+func writeDevices(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, org auth.OrgID, topics *mapping.Table,
+	some []records.DeviceName, all map[records.DeviceName][]arrived) error {
 	choice, err := readChoice(ctx, tx, org)
 	if err != nil || !choice.Kept { // the feed may not have heard of that yet
 		return err
@@ -348,8 +348,13 @@ func writeDevices(ctx context.Context, tx *store.Tx, sealer *keyring.Sealer, org
 	if err != nil {
 		return err
 	}
-	for _, d := range some {
-		own := arrivedSince(all[d], reused[d.String()]) // the others are from a deleted device that had the id
+	for _, named := range some {
+		d := named
+		d.Type, _, err = records.FindType(ctx, tx, org, topics, d.Type, d.ID)
+		if err != nil {
+			return err
+		}
+		own := arrivedSince(all[named], reused[d.String()]) // the others are from a deleted device that had the id
 		if err := write(ctx, tx, sealer, org, d, own); err != nil {
 			return err
 		}

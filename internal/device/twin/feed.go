@@ -50,17 +50,20 @@ type feed struct {
 	steps  *rate.Limiter
 }
 
-// parse returns the event that a message is.
-func (f *feed) parse(m *engine.Message) (arrived, bool) {
+// parse returns the event that a message is, or the zero one.
+func (f *feed) parse(m *engine.Message, findType func(*mapping.Match) error) (arrived, error) {
 	match, ok := f.topics.Event(m.Topic)
 	if !ok || m.Replayed {
-		return arrived{}, false
+		return arrived{}, nil
+	}
+	if err := findType(&match); err != nil {
+		return arrived{}, err
 	}
 	decoded, err := f.topics.DecodeMatch(match, m.Payload, m.Retain)
 	if err != nil {
 		decoded = nil // it is reported as an event that is not JSON
 	}
-	return arrived{typ: match.Type, device: match.Device, event: match.EventName(), payload: decoded, received: m.Received}, true
+	return arrived{typ: match.Type, device: match.Device, event: match.EventName(), payload: decoded, received: m.Received}, nil
 }
 
 // Handle implements worklink.Worker.
@@ -156,13 +159,17 @@ func (f *feed) step(ctx context.Context) (more bool, err error) {
 }
 
 // handle applies one batch of events. They are either all queued or all of QoS 0.
-func (f *feed) handle(ctx context.Context, batch *consumer.Batch) error {
+func (f *feed) handle(ctx context.Context, batch *consumer.Batch) (err error) {
+	findType := f.findTypes(ctx)
 	var events []arrived
 	devices, size := map[[2]string]bool{}, 0
 	for entry := range batch.All(ctx) {
 		var e arrived
 		if entry.Message != nil {
-			e, _ = f.parse(entry.Message) // what is no event has no model, and is passed over
+			e, err = f.parse(entry.Message, findType) // what is no event has no model, and is passed over
+			if err != nil {
+				return err
+			}
 		}
 		e.offset = entry.Offset
 		events = append(events, e)

@@ -57,6 +57,7 @@ func areUsual(ctx context.Context, tx *store.Tx, org auth.OrgID, names []records
 		query := `SELECT EXISTS (SELECT 1 FROM device WHERE org = $1 AND id` + inNames + `)
 			OR EXISTS (SELECT 1 FROM device_tombstone WHERE org = $1 AND source` + inNames + `)
 			OR EXISTS (SELECT 1 FROM mqtt_user WHERE org = $1 AND ` + q.In("name", ids) + `)
+			OR EXISTS (SELECT 1 FROM device_type WHERE org = $1 AND mapping LIKE '%"where":%')
 			OR EXISTS (SELECT 1 FROM tombstone_backfill WHERE org = $1)
 			OR EXISTS (SELECT 1 FROM issuer WHERE org = $1 AND unregistered)
 			OR EXISTS (SELECT 1 FROM login_service WHERE org = $1)`

@@ -42,7 +42,7 @@ func (r *Service) RegisterDiscovered(ctx context.Context, org auth.OrgID, all []
 				by = auth.Principal{Org: org, Kind: auth.System, ID: "mapping"}
 			}
 			did = append(did, iam.Effect{By: by, Org: org, Action: "device.register", Target: d.Type + ":" + d.ID, Affected: affected,
-				Detail: map[string]any{"class": made.Class, "by": "mapping"}})
+				Detail: map[string]any{"class": made.Class, "by": "mapping", "metadata": d.Metadata != ""}})
 		}
 		return did, nil
 	})

@@ -78,6 +78,9 @@ func mayHaveSchema(ctx context.Context, tx *store.Tx, org auth.OrgID, id string,
 	if err != nil {
 		return err
 	}
+	if err := checkMayHaveSchema(topics, id); err != nil {
+		return err
+	}
 	if err := checkEventNames(topics, id, events); err != nil {
 		return err
 	}

@@ -52,7 +52,10 @@ func (r *Service) prepareMapping(ctx context.Context, a iam.Actor, org auth.OrgI
 	if err != nil {
 		return nil, nil, err
 	}
-	return &whole, noRules, whole.Check()
+	if err := whole.Check(); err != nil {
+		return nil, nil, err
+	}
+	return &whole, noRules, checkWhere(whole.Where)
 }
 
 // withMapping returns the organisation's table as it would be if a type had the mapping m.
@@ -71,6 +74,9 @@ func withMapping(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, 
 	}
 	types := records.TypeMappings{}
 	maps.Copy(types, all[org])
+	if err := passTopicsOn(types, typ, m); err != nil {
+		return nil, err
+	}
 	types[typ] = m
 	table, err := mapping.NewTable(types)
 	if err != nil {
@@ -125,6 +131,9 @@ func noteMapping(ctx context.Context, tx *store.Tx, e *iam.Effect, before, after
 	confines := before != nil && before.Confine || after != nil && after.Confine
 	if confines && noRules != nil {
 		return false, noRules
+	}
+	if err := noteSharing(ctx, tx, e, table, before); err != nil {
+		return false, err
 	}
 	e.Detail["mapping"] = records.MappingText(after)
 	e.Affected = []auth.Principal{{Org: e.Org}} // the topics of one type can limit those of another

@@ -20,6 +20,9 @@ func CheckNewID(ctx context.Context, tx *store.Tx, d records.Device) error {
 	if err := checkIDForm(ctx, tx, d); err != nil {
 		return err
 	}
+	if err := checkNotShared(ctx, tx, d); err != nil {
+		return err
+	}
 	name := d.Type + ":" + d.ID
 	typ, id, _ := strings.Cut(d.ID, ":")
 	const q = `SELECT type || ':' || id FROM device WHERE org = $1 AND id = $2

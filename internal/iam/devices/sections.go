@@ -16,7 +16,7 @@ import (
 
 var typeSections = []resource.Section{
 	{Name: "types", Path: "/types", Key: "id", Noun: "type", Phase: resource.Types, Permission: "type:write", Impact: typeDeletionImpact},
-	{Name: "mapping", Parent: "types", Path: "/mapping", Permission: "type:write",
+	{Name: "mapping", Parent: "types", Path: "/mapping", Permission: "type:write", Unordered: "adopt",
 		Defaults:  resource.ObjectOf(map[string]any{"register": mapping.DefaultRegister}),
 		Normalise: normaliseMapping, Impact: mappingImpact},
 	{Name: "decoder", Parent: "types", Path: "/decoder", Permission: "type:write", Unordered: "events", Impact: decoderImpact},

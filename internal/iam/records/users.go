@@ -31,6 +31,8 @@ type User struct {
 	Imported bool
 	// RequireCertificate refuses the user unless it shows a certificate of its organisation's authority.
 	RequireCertificate bool
+	// Metadata is the JSON object that the devices which it registers inherit, or "". ReadUser leaves it out: see CredentialMetadata.
+	Metadata string
 }
 
 // A Rule allows or denies a user something on the topics that Filter matches.

@@ -15,7 +15,7 @@ var Resources = []resource.Resource{{
 	Subject: "MQTT users",
 	Routes:  "org/users /server/default-org /cloudmqtt/api/user",
 	Actions: `server.default-org user.certificate-optional user.certificate-required user.clients user.delete user.disable
-		user.enable user.expiry user.provision user.restore user.retire user.revoke user.role user.rules
+		user.enable user.expiry user.metadata user.provision user.restore user.retire user.revoke user.role user.rules
 		user.upgrade`,
 	Opens: []resource.Opening{{Kind: "user", Actions: "user.create user.rotate", Containment: resource.OwnSteps}},
 	Decisions: []decision.Rule{
@@ -67,6 +67,9 @@ func importUser(ctx context.Context, im resource.Importer, user resource.Object)
 	request := resource.As[client.NewUser](user)
 	if !user.Has("clients") {
 		request = request.With("clients", []string{}) // or its name would become one
+	}
+	if im.Target().Anonymised {
+		delete(request, "metadata")
 	}
 	var made resource.Object
 	if err := im.Call(ctx, http.MethodPost, "/users", request, &made); err != nil {

@@ -38,6 +38,11 @@ func (r *Service) createUser(ctx context.Context, a iam.Actor, u records.User, m
 	if err != nil {
 		return records.User{}, secret.String{}, err
 	}
+	if u.Metadata != "" {
+		if err := r.maySetMetadata(ctx, a, u.Org); err != nil {
+			return records.User{}, secret.String{}, err
+		}
+	}
 	var bad iam.Mistakes
 	bad.Add(iam.CheckUserName(u.Name))
 	_, err = records.ParseRules(u.Rules)
@@ -67,7 +72,13 @@ func (r *Service) createUser(ctx context.Context, a iam.Actor, u records.User, m
 		e.AddDetail("role", made.Role)
 		e.AddDetail("imported", made.Imported)
 		e.AddDetail("require_certificate", made.RequireCertificate)
-		return e, nil
+		if u.Metadata == "" {
+			return e, nil
+		}
+		e.AddDetail("metadata", true)
+		metadata, err := patchMetadata(ctx, tx, u.Principal(), u.Metadata)
+		made.Metadata = metadata
+		return e, err
 	})
 	if err != nil {
 		return records.User{}, secret.String{}, err
@@ -174,7 +185,12 @@ func (r *Service) User(ctx context.Context, a iam.Actor, org auth.OrgID, name st
 		return records.User{}, err
 	}
 	return store.Read(ctx, r.core, func(tx *store.Tx) (records.User, error) {
-		return records.ReadUser(ctx, tx, org, name)
+		u, err := records.ReadUser(ctx, tx, org, name)
+		if err != nil {
+			return u, err
+		}
+		u.Metadata, err = records.CredentialMetadata(ctx, tx, u.Principal())
+		return u, err
 	})
 }
 

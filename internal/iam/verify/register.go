@@ -21,7 +21,7 @@ const notRegistered = "this device cannot be registered; if it exists, attach it
 
 // Register makes the device known that stands in a topic of the organisation, for
 // a gateway that may do so: of a device type that is there and not of gateways, a
-// device that is not, and that is attached to the gateway from then on. Its token
+// device that is not, and that is attached to the gateway from then on. It inherits the gateway's metadata. Its token
 // is nobody's: it gets one when it is given a new one. With nil the gateway has
 // another grant.
 func (r *Service) Register(ctx context.Context, ref auth.Ref, inTopic string) error {
@@ -49,13 +49,17 @@ func (r *Service) Register(ctx context.Context, ref auth.Ref, inTopic string) er
 	if err != nil {
 		return iam.Outage.Wrap(err)
 	}
-	err = r.core.Change(iam.ForOrg(ctx, d.Org), iam.Actor{Principal: ref.Principal}, func(tx *store.Tx) (iam.Effect, error) {
+	err = r.core.Change(iam.ForOrg(ctx, d.Org), iam.Actor{Principal: ref.Principal}, func(tx *store.Tx) (_ iam.Effect, err error) {
 		if err := readRegistrar(ctx, tx, ref.Principal, limit); err != nil {
+			return iam.Effect{}, err
+		}
+		d.Metadata, err = records.CredentialMetadata(ctx, tx, ref.Principal)
+		if err != nil {
 			return iam.Effect{}, err
 		}
 		made, err := devices.Insert(ctx, r.devices, tx, d, f)
 		e := iam.Effect{Org: d.Org, Action: "device.register", Target: typ + ":" + id, Affected: made.Affected(),
-			Detail: map[string]any{"class": made.Class, "gateway": made.Gateway}}
+			Detail: map[string]any{"class": made.Class, "gateway": made.Gateway, "metadata": d.Metadata != ""}}
 		if err == nil {
 			err = devices.AffectGatewayGroup(ctx, tx, d.Org, made.Gateway, &e)
 		}

@@ -130,3 +130,18 @@ func TestRegisterIsBoundedInBulk(t *testing.T) {
 	iamtest.Check(t, w.Devices.DeleteDevice(ctx, w.Admin, org, "t", "d7"))
 	iamtest.Check(t, w.Verifier.Register(ctx, g.Ref(), "iot-2/type/t/id/more/evt/e/fmt/f"))
 }
+
+func TestRegisteredDeviceInheritsMetadata(t *testing.T) {
+	w, ctx := iamtest.NewWorld(t), t.Context()
+	org, _ := w.Simple(t)
+	w.NewType(t, org, "g", records.ClassGateway)
+	const stated = `{"site":"graz"}`
+	token := w.NewDevice(t, records.Device{Org: org, Type: "g", ID: "one", Registers: true,
+		Details: records.Details{Metadata: `{"site":"linz"}`}, StatedMetadata: stated}) // it has reported another site
+	g, err := w.Verifier.Verify(ctx, iamtest.Login("g:"+string(org)+":g:one", verify.UserDeviceToken, token))
+	iamtest.Check(t, err)
+	iamtest.Check(t, w.Verifier.Register(ctx, g.Ref(), "iot-2/type/t/id/new/evt/e/fmt/json"))
+	if d, err := w.Devices.Device(ctx, w.Admin, org, "t", "new"); err != nil || d.Metadata != stated {
+		t.Errorf("it has %s: %v", d.Metadata, err)
+	}
+}

@@ -51,7 +51,7 @@ type terms struct {
 }
 
 // isPinned reports whether a route must run in control's process: a Unix socket is on that
-// machine, and a decoder learns from the messages of all partitions.
+// machine, a decoder learns from the messages of all partitions, and only control has the registry.
 func (s *Service) isPinned(ctx context.Context, org auth.OrgID, p *plan) (bool, error) {
 	if p.outbound != nil && p.outbound.kind.Name == postgres.Kind.Name {
 		hosts, _ := postgres.Hosts(p.outbound.config.URL) // it was checked
@@ -60,7 +60,7 @@ func (s *Service) isPinned(ctx context.Context, org auth.OrgID, p *plan) (bool, 
 		}
 	}
 	table, err := s.cfg.Access.Topics(ctx, org)
-	return p.needsDecoders(table), err
+	return p.needsRegistry(table), err
 }
 
 // export is a route's delivery.Job.Export.
@@ -96,7 +96,7 @@ func (s *Service) termsOf(ctx context.Context, r *record, p *plan, owner *rights
 	if err != nil {
 		return nil, err
 	}
-	if p.needsDecoders(rights.table) {
+	if p.needsRegistry(rights.table) {
 		s.cfg.Runner.Wake()
 		return nil, errs.E(errs.Unavailable, "the route restarts, because a device type now has a preset")
 	}

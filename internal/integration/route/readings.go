@@ -26,6 +26,11 @@ func (p *plan) needsDecoders(table *mapping.Table) bool {
 	return p.needsReadings() && p.hasUntransformed() && hasPreset(table)
 }
 
+// needsRegistry reports whether the route reads from the registry as it goes: what devices have announced, or which type they have.
+func (p *plan) needsRegistry(table *mapping.Table) bool {
+	return p.needsDecoders(table) || p.inbound == nil && table.AnyShares()
+}
+
 // decoded is the result of a preset's decoder for one message.
 type decoded struct {
 	events []mapper.Event

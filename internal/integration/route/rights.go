@@ -3,6 +3,7 @@ package route
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -146,7 +147,7 @@ func (r *rights) receives(name topic.Name) bool {
 		return r.grant.Receives(name)
 	}
 	match, ok := r.table.Event(name)
-	return ok && r.devices.Has(match.Type+":"+match.Device)
+	return ok && slices.ContainsFunc(r.table.Sharing(match.Type), func(typ string) bool { return r.devices.Has(typ + ":" + match.Device) })
 }
 
 // predates reports whether a message arrived before its device's id passed to a device within these rights.
@@ -155,7 +156,7 @@ func (r *rights) predates(name topic.Name, arrived time.Time) bool {
 		return r.grant.Predates(name, arrived.UnixMilli())
 	}
 	match, _ := r.table.Event(name)
-	return r.devices.Predates(match.Type+":"+match.Device, arrived)
+	return slices.ContainsFunc(r.table.Sharing(match.Type), func(typ string) bool { return r.devices.Predates(typ+":"+match.Device, arrived) })
 }
 
 // receivesFrom reports whether a message that may be received may also be one of the device TYPE:ID.

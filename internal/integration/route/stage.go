@@ -32,6 +32,7 @@ type stage struct {
 
 	// Only for records.
 	types      []string
+	findType   func(mapping.Match) (string, error) // of a device whose topics are shared
 	readDevice func(typ, id string) (records.Device, error)
 }
 
@@ -40,6 +41,7 @@ type topicFacts struct {
 	name     topic.Name
 	received bool          // the route may receive it
 	match    mapping.Match // zero if it is no device's
+	err      error         // why the type of that device is not known
 }
 
 // prepare readies a stage for a batch, with the owner's present rights. It keeps the compiled schemas,
@@ -67,6 +69,10 @@ func (s *Service) prepare(ctx context.Context, st *stage, r *rights) error {
 	}
 	if err := st.use(r, types); err != nil {
 		return err
+	}
+	st.findType = func(match mapping.Match) (string, error) {
+		typ, _, err := records.FindType(ctx, s.cfg.DB, st.org, r.table, match.Type, match.Device)
+		return typ, outage.Wrap(err)
 	}
 	st.viewer = viewer
 	if viewer != nil {
@@ -113,6 +119,9 @@ func (s *stage) factsOf(text string) topicFacts {
 	if err == nil {
 		facts = topicFacts{name: name, received: s.rights.receives(name), match: deviceOf(s.rights.table, name)}
 	}
+	if facts.received && s.rights.table.Shares(facts.match.Type) {
+		facts.match.Type, facts.err = s.findType(facts.match)
+	}
 	s.topics[text] = facts
 	return facts
 }
@@ -131,6 +140,9 @@ func (s *stage) decide(in *delivery.Input) delivery.Outcome {
 		facts = s.factsOf(in.Topic)
 		if !facts.received || s.rights.predates(facts.name, in.Queued()) {
 			return notReceived
+		}
+		if facts.err != nil {
+			return rejected(facts.err)
 		}
 		m.Type, m.Device = facts.match.Type, facts.match.Device
 		m.Payload = s.rights.payload(in.From, facts.name, m.Payload)

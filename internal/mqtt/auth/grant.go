@@ -353,6 +353,11 @@ func (g *Grant) ReceivesAll(f topic.Filter) bool {
 	return g.rules[Receive].allowsAll(f, ofDevice)
 }
 
+// PublishesAll is ReceivesAll for publishing, by rules that are not those of single devices.
+func (g *Grant) PublishesAll(f topic.Filter) bool {
+	return g.mine(f.String()) && g.rules[Publish].allowsAll(f, false)
+}
+
 // AllowFilter reports whether the principal may subscribe to the organisation's
 // filter f: the last Subscribe rule that covers all of f decides. What a Deny
 // rule takes out of f again is withheld at delivery.

@@ -48,7 +48,7 @@ func (t *Table) CommandTopics(typ, name, commandName string) (all []CommandTopic
 		}
 		match, _ := t.Match(filled)
 		matchedID, _ := t.deviceID(typ, match.Device)
-		if match.Type == typ && match.Role == Commands && matchedID == id {
+		if match.Type == t.First(typ) && match.Role == Commands && matchedID == id {
 			all = append(all, CommandTopic{filled, x.deviceLevels()})
 			preferred = x
 		}
@@ -113,7 +113,7 @@ func (t *Table) templatesOf(typ string, role Role) []template {
 	}
 	var all []template
 	for _, e := range t.entries {
-		if e.typ == typ && e.role == role {
+		if e.typ == t.First(typ) && e.role == role {
 			all = append(all, e.template)
 		}
 	}

@@ -56,6 +56,10 @@ type Mapping struct {
 
 	// Register is the number of devices of the type up to which unknown devices are registered automatically.
 	Register int `json:"register,omitempty"`
+	// Where is a condition for the new devices that the type takes. With one, it can share its topics: see Table.Sharing.
+	Where string `json:"where,omitempty"`
+	// Adopt names the tags that become metadata of a new device, as in tags.site.
+	Adopt []string `json:"adopt,omitempty"`
 	// ConvertIDs makes IDs from names that are not valid ones. See DeviceID.
 	ConvertIDs bool `json:"convert_ids,omitempty"`
 	// Confine limits each device's own credential to the device's topics.
@@ -69,6 +73,7 @@ func (m Mapping) Check() error {
 		mistakes = append(mistakes, m.checkOverlaps(templates))
 	}
 	mistakes = append(mistakes, m.checkOptions()...)
+	mistakes = append(mistakes, m.checkSharing()...)
 	if m.Confine {
 		mistakes = append(mistakes, m.checkConfine(templates))
 	}

@@ -23,7 +23,7 @@ func (t *Table) OwnTopics(typ, id string) []auth.Rule {
 		}
 	}
 	for _, e := range t.entries {
-		if e.typ != typ || strings.HasPrefix(e.text, reportRoot) {
+		if e.typ != t.First(typ) || strings.HasPrefix(e.text, reportRoot) {
 			continue
 		}
 		own, ok := e.forDevice(id)

@@ -24,6 +24,8 @@ type Preset struct {
 	Unprefixed []string
 	// Shared says that one client speaks for many devices, so that they cannot be confined.
 	Shared bool
+	// Tags says that its messages have the tags of their device.
+	Tags bool
 	// Discovers says that devices announce their topics. The decoder then also sees
 	// every message that no template matches.
 	Discovers bool

@@ -105,7 +105,7 @@ var Presets = []Preset{
 			OfflineAfter: loRaSilence,
 		},
 		Signatures: []string{"application/+/device/+/event/+"},
-		Shared:     true,
+		Shared:     true, Tags: true,
 	},
 	{
 		Name: "things-stack", Title: "The Things Stack",

@@ -64,6 +64,7 @@ type Table struct {
 	watson  bool
 
 	decoders decoder.Set
+	sharing  map[string][]string // see Sharing
 
 	discovers    bool
 	stateFilters []topic.Filter
@@ -81,7 +82,11 @@ var Watson = &Table{watson: true}
 // malformed, but does not look for overlaps: see Check.
 func NewTable(types map[string]*Mapping) (*Table, error) {
 	t := &Table{types: types, byRoot: map[string][]entry{}}
+	t.sharing = t.findSharing()
 	for _, typ := range t.Mapped() {
+		if t.First(typ) != typ {
+			continue
+		}
 		templates, mistakes := types[typ].parse()
 		if len(mistakes) > 0 {
 			return nil, errs.While("read the mapping of "+typ, mistakes[0])
@@ -134,14 +139,14 @@ func (t *Table) Check(typ string) error {
 		return errs.E(errs.Exhausted, "an organisation may have %d types with a mapping; one type can have several templates", MaxMapped)
 	}
 	for _, mine := range t.entries {
-		if mine.typ != typ || mine.role == Ignore {
+		if mine.typ != t.First(typ) || mine.role == Ignore {
 			continue
 		}
 		for _, other := range t.entries {
-			if other.typ != typ && other.role != Ignore && conflict(mine, other) {
-				return errs.E(errs.Conflict, "%s: %s overlaps the %s template %s of type %s: both match %s; make one of them more specific",
+			if other.typ != mine.typ && other.role != Ignore && conflict(mine, other) {
+				return errs.E(errs.Conflict, "%s: %s overlaps the %s template %s of type %s: both match %s; %s",
 					mine.role, safetext.Quote(mine.text), other.role, safetext.Quote(other.text), other.typ,
-					safetext.Quote(example(mine.template, other.template)))
+					safetext.Quote(example(mine.template, other.template)), t.overlapRemedy(typ, other.typ))
 			}
 		}
 	}
@@ -278,7 +283,7 @@ func (t *Table) HasEvent(typ, name string) bool {
 		return t.IsWatson()
 	}
 	for _, e := range t.entries {
-		if e.typ != typ || e.role != Events {
+		if e.typ != t.First(typ) || e.role != Events {
 			continue
 		}
 		if slices.ContainsFunc(e.levels, func(l level) bool { return l.placeholder == event || l.placeholder == channel }) {
@@ -302,7 +307,7 @@ func (t *Table) filters(typ string, roles ...Role) []string {
 	}
 	var filters []string
 	for _, e := range t.entries {
-		if (typ == "+" || e.typ == typ) && slices.Contains(roles, e.role) {
+		if (typ == "+" || e.typ == t.First(typ)) && slices.Contains(roles, e.role) {
 			filters = append(filters, e.filter.String())
 		}
 	}

@@ -64,6 +64,7 @@ var (
 	DeviceExtensions     = &Column{Table: "device", Name: "extensions", Row: byTypeID}
 	TypeInfo             = &Column{Table: "device_type", Name: "info", Row: byOrgID}
 	TypeMetadata         = &Column{Table: "device_type", Name: "metadata", Row: byOrgID}
+	UserMetadata         = &Column{Table: "mqtt_user", Name: "metadata", Row: []string{"org", "name"}}
 	ThingBody            = &Column{Table: "thing", Name: "body", Row: byTypeID}
 
 	DevicePlace      = &Column{Table: "device_location", Name: "place", Row: byDevice}
@@ -85,7 +86,7 @@ var Columns = slices.Concat(deviceColumns, personalColumns)
 // deviceColumns are sealed since stored format 20.
 var deviceColumns = []*Column{
 	TypeInfo, TypeMetadata, ThingBody, JobFilter, HandoverMetadata, DevicePlace, DeviceInfo, DeviceMetadata, DeviceStatedMetadata,
-	DeviceExtensions, LastMetadata, ReplacedMetadata, DecoderState, DeviceLogMessage, DeviceLogData,
+	DeviceExtensions, LastMetadata, ReplacedMetadata, DecoderState, DeviceLogMessage, DeviceLogData, UserMetadata,
 }
 
 // personalColumns are sealed since stored format 12, or since they exist. The one that may be very large is last.

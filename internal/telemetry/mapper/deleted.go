@@ -2,6 +2,7 @@ package mapper
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -42,6 +43,21 @@ func (st *Stream) ofDeleted(ctx context.Context, key deviceKey, received int64) 
 	return true, nil
 }
 
+// ofDeletedAmong is ofDeleted for all types that share the topics of key. It returns the key of the deleted device, or else key.
+func (st *Stream) ofDeletedAmong(ctx context.Context, key deviceKey, received int64) (deviceKey, bool, error) {
+	if !st.table.Shares(key.typ) {
+		deleted, err := st.ofDeleted(ctx, key, received)
+		return key, deleted, err
+	}
+	for _, typ := range st.table.Sharing(key.typ) {
+		deleted, err := st.ofDeleted(ctx, deviceKey{typ, key.name}, received)
+		if deleted || err != nil {
+			return deviceKey{typ, key.name}, deleted, err
+		}
+	}
+	return key, false, nil
+}
+
 // dropInfoOfDeleted removes a description that a decoder has kept from a deleted device's message.
 func (st *Stream) dropInfoOfDeleted(ctx context.Context, key deviceKey, u *payload.Update) error {
 	if u.InfoPublished.IsZero() {
@@ -56,7 +72,7 @@ func (st *Stream) dropInfoOfDeleted(ctx context.Context, key deviceKey, u *paylo
 
 // EachRetained calls fn with every retained message of a plain or home organisation that belongs to one device: by a decoder,
 // by a template, or else because the device has published it. inTemplate says that the message is on one of the
-// device's own topics. Metadata messages are passed twice. It checks no permission.
+// device's own topics. Metadata messages are passed twice, and those on shared topics for each type. It checks no permission.
 func (s *Service) EachRetained(ctx context.Context, org auth.OrgID, table *mapping.Table, fn func(m *engine.Message, source string, inTemplate bool)) error {
 	r := newRouter(org, table, nil)
 	// Metadata comes first, because it says what the other messages mean.
@@ -70,7 +86,10 @@ func (s *Service) EachRetained(ctx context.Context, org auth.OrgID, table *mappi
 				return err
 			}
 			if source, inTemplate := r.owner(m); source != "" {
-				fn(m, source, inTemplate)
+				typ, id, _ := strings.Cut(source, ":")
+				for _, typ := range table.Sharing(typ) {
+					fn(m, typ+":"+id, inTemplate)
+				}
 			}
 		}
 	}

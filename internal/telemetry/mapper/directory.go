@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/storage/sealed"
@@ -48,6 +49,7 @@ type device struct {
 type change struct {
 	register  bool
 	maker     auth.Principal
+	metadata  string
 	described bool
 	state     string
 }
@@ -65,13 +67,17 @@ type directory struct {
 	org   auth.OrgID
 	table *mapping.Table
 
+	conditions map[string]selector.Condition // by type
+
 	deletions uint64 // the deletion count for which the other fields are valid
 	devices   map[deviceKey]*device
 	counts    map[string]*deviceCount
+	located   map[deviceKey]string // the real types of devices whose topics are shared
 
 	// Of the current batch.
-	missing map[deviceKey]bool
-	changed map[*device]*change
+	missing     map[deviceKey]bool
+	changed     map[*device]*change
+	credentials map[auth.Principal]string // their metadata
 }
 
 // begin starts a batch. It forgets anything that a failed batch or a deletion may have made wrong.
@@ -80,8 +86,16 @@ func (dir *directory) begin() {
 	if dir.devices == nil || deletions != dir.deletions || len(dir.changed) > 0 {
 		dir.deletions, dir.devices, dir.counts = deletions, map[deviceKey]*device{}, map[string]*deviceCount{}
 		dir.missing, dir.changed = map[deviceKey]bool{}, map[*device]*change{}
+		dir.located, dir.credentials, dir.conditions = map[deviceKey]string{}, map[auth.Principal]string{}, map[string]selector.Condition{}
 	}
 	clear(dir.missing)
+	clear(dir.credentials)
+	for key := range dir.located {
+		if len(dir.located) <= maxCached {
+			break
+		}
+		delete(dir.located, key)
+	}
 	// Evicting at random keeps some hits when a larger fleet reports in turn.
 	for key := range dir.devices {
 		if len(dir.devices) <= maxCached {
@@ -95,8 +109,8 @@ func (dir *directory) view(ctx context.Context, fn func(*store.Tx) error) error 
 	return dir.s.DB.View(store.ForOrg(ctx, string(dir.org)), fn)
 }
 
-// find returns a device, and registers it if it may. Without a device it says why there is none.
-func (dir *directory) find(ctx context.Context, key deviceKey, from auth.Principal, registers bool) (*device, refusal, error) {
+// find returns a device, and registers it if it may. The refusal says why there is none, or what a new one did not get.
+func (dir *directory) find(ctx context.Context, key deviceKey, fresh newDevice, registers bool) (*device, refusal, error) {
 	if d := dir.devices[key]; d != nil {
 		return d, refusal{}, nil
 	}
@@ -109,10 +123,10 @@ func (dir *directory) find(ctx context.Context, key deviceKey, from auth.Princip
 		return nil, refusal{kind: kindInvalidID}, nil
 	}
 	d, err := dir.load(ctx, key, id)
-	if d != nil || err != nil || !registers {
+	if d != nil || err != nil || !registers || dir.awaitsModel(key.typ, fresh.update) {
 		return d, refusal{}, err
 	}
-	return dir.register(ctx, key, id, from)
+	return dir.register(ctx, key, id, fresh)
 }
 
 // load returns a device that is in the registry, or nil.
@@ -138,8 +152,8 @@ func (dir *directory) load(ctx context.Context, key deviceKey, id string) (*devi
 }
 
 // register adds a device to the batch, unless its type has no room or the publisher may not use the name.
-func (dir *directory) register(ctx context.Context, key deviceKey, id string, from auth.Principal) (*device, refusal, error) {
-	m := dir.table.Of(key.typ)
+func (dir *directory) register(ctx context.Context, key deviceKey, id string, fresh newDevice) (*device, refusal, error) {
+	m, from := dir.table.Of(key.typ), fresh.from
 	if m.Register == 0 {
 		return nil, refusal{kind: kindUnknown}, nil
 	}
@@ -158,13 +172,26 @@ func (dir *directory) register(ctx context.Context, key deviceKey, id string, fr
 	if ambiguous || err != nil {
 		return nil, refusal{kind: kindAmbiguousID}, err
 	}
+	metadata, distrusted, err := dir.inherit(ctx, key.typ, fresh)
+	if err != nil {
+		return nil, refusal{}, err
+	}
+	if m.Where != "" && !dir.meets(key, fresh.update.Info, metadata) {
+		return nil, refusal{kind: kindNoType}, nil
+	}
 	count.devices++
 	who := auth.Principal{Org: dir.org, Kind: records.KindOf(count.class), ID: key.typ + ":" + id}
 	d := &device{key: key, principal: who, created: time.Now()}
 	if id != key.name {
 		d.info.Description = safetext.Line(key.name, maxInfo)
 	}
-	dir.devices[key], dir.changed[d] = d, &change{register: true, maker: from}
+	dir.devices[key], dir.changed[d] = d, &change{register: true, maker: from, metadata: metadata}
+	if dir.table.Shares(key.typ) {
+		dir.located[deviceKey{dir.table.First(key.typ), key.name}] = key.typ
+	}
+	if distrusted {
+		return d, refusal{kind: kindTags}, nil
+	}
 	return d, refusal{}, nil
 }
 
@@ -274,7 +301,7 @@ func (dir *directory) commit(ctx context.Context) error {
 	for d, c := range dir.changed {
 		if c.register {
 			typ, id := d.principal.TypeAndID()
-			discovered = append(discovered, records.Device{Type: typ, ID: id, Maker: c.maker, Details: records.Details{Info: d.info}})
+			discovered = append(discovered, records.Device{Type: typ, ID: id, Maker: c.maker, Details: records.Details{Info: d.info, Metadata: c.metadata}})
 		}
 		updates = updates || c.described && !c.register || c.state != ""
 	}

@@ -68,7 +68,8 @@ func (s *Service) Preview(ctx context.Context, a iam.Actor, org auth.OrgID, typ 
 		return Preview{}, err
 	}
 	defer release()
-	p := &previewer{typ: typ, router: newRouter(org, table, nil), rows: map[[2]string]PreviewRow{}}
+	viewer := Viewer{newRouter(org, table, nil), directory{s: s, org: org, table: table}}
+	p := &previewer{typ: typ, Viewer: viewer, rows: map[[2]string]PreviewRow{}}
 	p.router.meanings, err = s.Meanings(ctx, org)
 	if err != nil {
 		return Preview{}, err
@@ -134,18 +135,18 @@ func (s *Service) listen(ctx context.Context, org auth.OrgID, d time.Duration, p
 // A previewer collects the Preview of one type.
 type previewer struct {
 	Preview
-	typ    string
-	router *router
-	rows   map[[2]string]PreviewRow // by topic and device
+	Viewer
+	typ  string
+	rows map[[2]string]PreviewRow // by topic and device
 }
 
 func (p *previewer) add(m *engine.Message, retained bool) {
-	match, result := p.router.route(m, retained)
+	match, result := p.route(m, retained)
 	name := m.Topic.String()
 	if match.Type == "" && m.From.Kind != auth.System && len(p.Unmatched) < maxUnmatched && !slices.Contains(p.Unmatched, name) {
 		p.Unmatched = append(p.Unmatched, name)
 	}
-	if match.Type != p.typ {
+	if match.Type != p.router.table.First(p.typ) {
 		return
 	}
 	plain := PreviewRow{Topic: name, Role: match.Role, Retained: retained, Problems: problemTexts(result.Problems)}
@@ -154,7 +155,10 @@ func (p *previewer) add(m *engine.Message, retained bool) {
 		p.keep(plain)
 	}
 	for _, u := range result.Updates {
-		p.keep(p.row(plain, m.Topic, u))
+		ofOther := u.Type != "" && u.Type != p.typ && p.router.table.First(u.Type) == match.Type
+		if !ofOther {
+			p.keep(p.row(plain, m.Topic, u))
+		}
 	}
 }
 

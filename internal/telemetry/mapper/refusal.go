@@ -15,13 +15,15 @@ const (
 	kindUnknown     = "unknown device"
 	kindLimit       = "limit of devices"
 	kindUser        = "name of a user"
-	kindNearMiss    = "topics like " // followed by a filter
+	kindNoType      = "no condition met"
+	kindTags        = "tags not adopted" // it has a device, which lacks them
+	kindNearMiss    = "topics like "     // followed by a filter
 )
 
-// IsUnmapped reports whether a kind of Problem is that of messages without a device.
+// IsUnmapped reports whether a kind of Problem is that of messages without a device, or with one that is not in its place.
 func IsUnmapped(kind string) bool {
 	return kind == kindInvalidID || kind == kindAmbiguousID || kind == kindUnknown || kind == kindLimit || kind == kindUser ||
-		strings.HasPrefix(kind, kindNearMiss)
+		kind == kindNoType || kind == kindTags || strings.HasPrefix(kind, kindNearMiss)
 }
 
 // A refusal is why a message has no device.
@@ -41,6 +43,12 @@ func (r refusal) explain(typ string, name topic.Name) string {
 		return fmt.Sprintf("%s names a new device whose id could be taken for another client's name. keepmq device create %s:ID says why.", where, typ)
 	case kindLimit:
 		return fmt.Sprintf("%s names a new device, but the type registers no more than %d. Raise that with keepmq type set %s --register.", where, r.limit, typ)
+	case kindNoType:
+		return fmt.Sprintf("%s names a new device that meets the condition of no type. Change a condition, "+
+			"or make a type for all other devices: keepmq type create NAME --from %s", where, typ)
+	case kindTags:
+		return fmt.Sprintf("%s names a new device, which was registered without its tags. Tags count only from a credential that has no metadata, "+
+			"and that may publish on all topics of the type. Give the device its metadata with keepmq device set %s:ID --set.", where, typ)
 	case kindUser:
 		return fmt.Sprintf("%s names a new device with the name of an MQTT user, which the type would confine. "+
 			"It is registered when that user publishes, or with keepmq device create.", where)

@@ -1,6 +1,7 @@
 package mapper
 
 import (
+	"maps"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -22,6 +23,8 @@ type router struct {
 	meanings    reading.TypeMeanings // may be replaced between messages
 	advice      map[string]string    // for near misses, by their kind
 
+	as string // the type whose settings read the current message, among those that share its topic
+
 	declared   bool // a payload.Dependent has got a declaration since this was reset
 	unretained bool // one of the declarations so far was not retained
 
@@ -34,8 +37,14 @@ type router struct {
 func newRouter(org auth.OrgID, table *mapping.Table, states map[string]map[string]string) *router {
 	r := &router{table: table, decoders: map[string]payload.Decoder{}, advice: map[string]string{}}
 	for _, typ := range table.Mapped() {
-		m := table.Of(typ)
-		r.decoders[typ] = payload.New(payload.Config{Org: org, Type: typ, Mapping: m, Table: table, States: states[typ], Room: &r.room})
+		if table.First(typ) != typ {
+			continue // one decoder reads for all that share topics, because a bridge or an edge node has devices of several
+		}
+		m, known := table.Of(typ), map[string]string{}
+		for _, sharing := range table.Sharing(typ) {
+			maps.Copy(known, states[sharing])
+		}
+		r.decoders[typ] = payload.New(payload.Config{Org: org, Type: typ, Mapping: m, Table: table, States: known, Room: &r.room})
 		if preset, _ := mapping.PresetNamed(m.Preset); preset.Discovers {
 			r.discoverers = append(r.discoverers, typ)
 		}
@@ -94,10 +103,25 @@ func (r *router) route(m *engine.Message, replayed bool) (mapping.Match, *payloa
 	return mapping.Match{}, &r.result
 }
 
+// routeAs is route with the meanings and the decoder of typ, if that shares the message's topic.
+func (r *router) routeAs(typ string, m *engine.Message, replayed bool) (mapping.Match, *payload.Result) {
+	r.as = typ
+	defer func() { r.as = "" }()
+	return r.route(m, replayed)
+}
+
+// readAs returns a match with the type whose settings read the current message.
+func (r *router) readAs(match mapping.Match) mapping.Match {
+	if r.as != "" && r.table.First(r.as) == match.Type {
+		match.Type = r.as
+	}
+	return match
+}
+
 // decodeMatched is decode for a message on a type's own topic, whose payload may be binary.
 func (r *router) decodeMatched(m *engine.Message, match mapping.Match) {
 	var err error
-	r.message.Payload, err = r.table.DecodeMatch(match, m.Payload, m.Retain)
+	r.message.Payload, err = r.table.DecodeMatch(r.readAs(match), m.Payload, m.Retain)
 	if err == nil {
 		r.decode(match.Type)
 		return
@@ -111,14 +135,15 @@ func (r *router) decodeMatched(m *engine.Message, match mapping.Match) {
 	if len(r.result.Updates) > first {
 		e := &r.result.Updates[first].Event
 		delete(e.Problems, payload.KindNoCodec)
-		e.ReportUndecoded(match.Type, errs.Message(err), m.Payload, m.Received)
+		e.ReportUndecoded(r.readAs(match).Type, errs.Message(err), m.Payload, m.Received)
 	}
 }
 
 // decode gives the current message to the decoder of a type.
 func (r *router) decode(typ string) {
-	r.message.Type, r.message.Meanings = typ, r.meanings[typ]
-	r.message.TimeField, r.message.Decoder = r.table.Of(typ).TimeField, r.table.DecoderOf(r.message.Match)
+	as := r.readAs(mapping.Match{Type: typ}).Type
+	r.message.Type, r.message.Meanings = as, r.meanings[as]
+	r.message.TimeField, r.message.Decoder = r.table.Of(as).TimeField, r.table.DecoderOf(r.readAs(r.message.Match))
 	r.message.WrongClock = r.message.TimeField == reading.NoTimeField
 	r.decoders[typ].Decode(&r.message, &r.result)
 }

@@ -180,7 +180,10 @@ func (st *Stream) adopts(typ string, m *engine.Message) bool {
 // read applies a message, and returns the type that it belongs to, or "".
 func (st *Stream) read(ctx context.Context, m *engine.Message, replayed bool) (string, error) {
 	st.events = st.events[:0]
-	match, result := st.router.route(m, replayed)
+	match, result, err := st.directory.route(ctx, st.router, m, replayed)
+	if err != nil {
+		return "", err
+	}
 	for i := range result.Updates {
 		if err := st.apply(ctx, m, match.Type, &result.Updates[i], replayed); err != nil {
 			return "", err
@@ -200,7 +203,7 @@ func (st *Stream) apply(ctx context.Context, m *engine.Message, typ string, u *p
 	if u.Type != "" {
 		key.typ = u.Type
 	}
-	deleted, err := st.ofDeleted(ctx, key, m.Received)
+	key, deleted, err := st.ofDeletedAmong(ctx, key, m.Received)
 	if err != nil {
 		return err
 	}
@@ -212,15 +215,19 @@ func (st *Stream) apply(ctx context.Context, m *engine.Message, typ string, u *p
 		return nil
 	}
 	st.rememberUnits(key, u.Units)
-	registers := key.typ == typ && u.Presence != payload.Offline && !deleted && (!replayed || st.adopts(typ, m))
-	d, refusal, err := st.directory.find(ctx, key, m.From, registers)
+	registers := st.table.First(key.typ) == typ && u.Presence != payload.Offline && !deleted && (!replayed || st.adopts(key.typ, m))
+	d, refusal, err := st.directory.find(ctx, key, newDevice{m.From, u}, registers)
 	if err != nil {
 		return err
 	}
-	if d == nil {
-		if registers {
-			st.report(typ, refusal.kind, reading.Problem{Text: refusal.explain(typ, m.Topic), Lost: 1})
+	if registers && refusal.kind != "" {
+		problem := reading.Problem{Text: refusal.explain(key.typ, m.Topic)}
+		if d == nil {
+			problem.Lost = 1
 		}
+		st.report(key.typ, refusal.kind, problem)
+	}
+	if d == nil {
 		return nil
 	}
 	if deleted {

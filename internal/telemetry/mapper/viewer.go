@@ -1,25 +1,34 @@
 package mapper
 
 import (
+	"cmp"
 	"context"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/telemetry/payload"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 // A Viewer decodes messages for a page or a route, and changes nothing. One goroutine uses it at a time.
-type Viewer struct{ router *router }
+type Viewer struct {
+	router    *router
+	directory directory
+}
+
+// lookupTimeout bounds a Viewer's search for the type of a device.
+const lookupTimeout = 10 * time.Second
 
 // Viewer returns a Viewer that knows what devices have announced so far. It checks no permission.
 func (s *Service) Viewer(ctx context.Context, org auth.OrgID, table *mapping.Table) (*Viewer, error) {
-	dir := directory{s: s, org: org}
+	dir := directory{s: s, org: org, table: table}
 	states, err := dir.states(ctx)
 	if err != nil {
 		return nil, err
 	}
-	v := &Viewer{newRouter(org, table, states)}
+	v := &Viewer{newRouter(org, table, states), dir}
 	v.router.meanings, err = s.Meanings(ctx, org)
 	if err != nil {
 		return nil, err
@@ -35,13 +44,32 @@ func (s *Service) Viewer(ctx context.Context, org auth.OrgID, table *mapping.Tab
 // SetMeanings has the Viewer follow a change of what the types state about their channels.
 func (v *Viewer) SetMeanings(meanings reading.TypeMeanings) { v.router.meanings = meanings }
 
+// route is directory.route. A failure is the message's only result.
+func (v *Viewer) route(m *engine.Message, replayed bool) (mapping.Match, *payload.Result) {
+	if !v.router.table.AnyShares() {
+		return v.router.route(m, replayed)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout) // a Viewer outlives the request that made it
+	defer cancel()
+	v.directory.begin()
+	match, result, err := v.directory.route(ctx, v.router, m, replayed)
+	if err != nil {
+		v.directory.s.Log.Warn("cannot look up the type of a device", "org", string(v.directory.org), "err", err)
+		v.router.result = payload.Result{}
+		v.router.result.Problem("registry", 1, "The device's type cannot be looked up now; try again.")
+		return match, &v.router.result
+	}
+	return match, result
+}
+
 // Read returns the readings in a message, and reports whether it belongs to a type.
 func (v *Viewer) Read(m *engine.Message) (events []Event, mapped bool) {
-	match, result := v.router.route(m, false)
+	match, result := v.route(m, false)
 	for _, u := range result.Updates {
+		typ := cmp.Or(u.Type, match.Type)
 		id, valid := v.router.table.Of(match.Type).DeviceID(u.Device)
-		if valid && len(u.Event.Values) > 0 && (u.Type == "" || u.Type == match.Type) {
-			events = append(events, Event{Source: match.Type + ":" + id, Event: u.Event})
+		if valid && len(u.Event.Values) > 0 && v.router.table.First(typ) == match.Type {
+			events = append(events, Event{Source: typ + ":" + id, Event: u.Event})
 		}
 	}
 	return events, match.Type != ""

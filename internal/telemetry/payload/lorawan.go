@@ -115,7 +115,7 @@ func (chirpStack) Decode(m *Message, out *Result) {
 		about = fields // version 3
 	}
 	info := records.DeviceInfo{Description: about.text("deviceName"), Model: about.text("deviceProfileName")}
-	out.add(Update{Device: m.Match.Device, Presence: Online, Event: b.event(), Info: info})
+	out.add(Update{Device: m.Match.Device, Presence: Online, Event: b.event(), Info: info, Tags: about.object("tags")})
 }
 
 // thingsStack reads the JSON messages of The Things Stack.

@@ -31,7 +31,7 @@ type Message struct {
 	// Delay is how long it had waited in routes when it arrived. The times in its payload are judged without that.
 	Delay time.Duration
 
-	// Type is the Decoder's, and Meanings are what it states about its channels.
+	// Type is the Decoder's or one that shares its topics, and Meanings are what it states about its channels.
 	Type     string
 	Meanings reading.Meanings
 	// WrongClock says that the type wants the time of arrival, whatever its devices send.
@@ -64,6 +64,8 @@ type Update struct {
 	Info records.DeviceInfo
 	// InfoPublished is the Published of the earlier message that Info comes from, if it does.
 	InfoPublished time.Time
+	// Tags are those that the network server has for the device, as JSON has them.
+	Tags map[string]any
 	// Units are those of channels, for this and later events.
 	Units map[string]string
 	// State, unless it is empty, is stored with the device, and comes back in Config.States. It is UTF-8.

@@ -40,10 +40,12 @@ type Mapping struct {
 	OfflineAfter int64  `json:"offline_after_seconds,omitempty" minimum:"0" maximum:"7776000" doc:"A device is offline after this much silence, not when its connection ends."`
 	TimeField    string `json:"time_field,omitempty" doc:"The path of an event's time, with dots, or none for the time of arrival. Default: ts, time or timestamp."`
 
-	Register   *int `json:"register,omitempty" doc:"Unknown devices are registered until the type has this many; 0: none. Default: 1000000."`
-	KnownOnly  bool `json:"known_only,omitempty" doc:"No devices are registered."`
-	ConvertIDs bool `json:"convert_ids,omitempty" doc:"Makes ids from names that are not valid ones, such as those with blanks."`
-	Confine    bool `json:"confine,omitempty" doc:"Limits each device's own credential to its own topics. Takes the permission rule:write."`
+	Register   *int     `json:"register,omitempty" doc:"Unknown devices are registered until the type has this many; 0: none. Default: 1000000."`
+	Where      string   `json:"where,omitempty" doc:"The condition for the new devices that it takes. With one, types can share a preset."`
+	Adopt      []string `json:"adopt,omitempty" doc:"Tags that become metadata of a new device, such as tags.site."`
+	KnownOnly  bool     `json:"known_only,omitempty" doc:"No devices are registered."`
+	ConvertIDs bool     `json:"convert_ids,omitempty" doc:"Makes ids from names that are not valid ones, such as those with blanks."`
+	Confine    bool     `json:"confine,omitempty" doc:"Limits each device's own credential to its own topics. Takes the permission rule:write."`
 }
 
 func mappingOf(m *mapping.Mapping) *Mapping {
@@ -59,7 +61,7 @@ func mappingOf(m *mapping.Mapping) *Mapping {
 		Events: m.Events, Presence: m.Presence, Commands: m.Commands, Replies: m.Replies, Metadata: m.Metadata, Ignore: m.Ignore,
 		State: m.State, AWSShadow: m.AWSShadow,
 		Online: m.Online, Offline: m.Offline, OfflineAfter: int64(m.OfflineAfter / time.Second), TimeField: m.TimeField,
-		Register: register, KnownOnly: m.Register == 0, ConvertIDs: m.ConvertIDs, Confine: m.Confine,
+		Where: m.Where, Adopt: m.Adopt, Register: register, KnownOnly: m.Register == 0, ConvertIDs: m.ConvertIDs, Confine: m.Confine,
 	}
 }
 
@@ -79,7 +81,7 @@ func (m *Mapping) value() *mapping.Mapping {
 		Events: m.Events, Presence: m.Presence, Commands: m.Commands, Replies: m.Replies, Metadata: m.Metadata, Ignore: m.Ignore,
 		State: m.State, AWSShadow: m.AWSShadow,
 		Online: m.Online, Offline: m.Offline, OfflineAfter: time.Duration(m.OfflineAfter) * time.Second, TimeField: m.TimeField,
-		Register: register, ConvertIDs: m.ConvertIDs, Confine: m.Confine,
+		Where: m.Where, Adopt: m.Adopt, Register: register, ConvertIDs: m.ConvertIDs, Confine: m.Confine,
 	}
 }
 

@@ -34,6 +34,8 @@ type User struct {
 	Clients  []string  `json:"clients,omitempty" doc:"The client identifiers that %c may stand for. Not in lists."`
 	Imported bool      `json:"imported,omitempty" doc:"It has not connected yet since its password was imported."`
 
+	Metadata exactObject `json:"metadata,omitempty" doc:"The devices that it registers inherit this. Not in lists."`
+
 	RequireCertificate bool `json:"require_certificate,omitempty" doc:"It must show a certificate of the organisation's own authority."`
 }
 
@@ -54,7 +56,7 @@ func registryRules(rules []Rule) []records.Rule {
 
 func user(u records.User, d *hostnames.Directory) User {
 	return User{Name: u.Name, Username: d.Username(u.Org, u.Name), Disabled: u.Disabled, Created: utc(u.Created), Role: u.Role, Rules: rules(u.Rules), Clients: u.Clients, Imported: u.Imported,
-		RequireCertificate: u.RequireCertificate}
+		RequireCertificate: u.RequireCertificate, Metadata: metadata(u.Metadata)}
 }
 
 func rules(of []records.Rule) []Rule {
@@ -122,6 +124,8 @@ type NewUser struct {
 
 	Role string `json:"role,omitempty" enum:"actor,provider,bridge" doc:"Required in a home. Rules there only list the roots of its devices besides its name, such as publish on light/#."`
 
+	Metadata exactObject `json:"metadata,omitempty" doc:"The devices that it registers inherit this; up to 8 KiB. Takes the permission device:write."`
+
 	PasswordHash string `json:"password_hash,omitempty" maxLength:"512" doc:"An existing password hash: bcrypt, PBKDF2 with SHA-512 (mosquitto_passwd) or argon2id. KeepMQ rehashes it at the first connect. Absent: a password is generated."`
 
 	RequireCertificate bool `json:"require_certificate,omitempty" doc:"It must show a certificate of the organisation's own authority."`
@@ -129,7 +133,7 @@ type NewUser struct {
 
 func (s *server) createUser(ctx context.Context, actor iam.Actor, in *inOrgBody[NewUser]) (*created[UserWithPassword], error) {
 	fresh := records.User{Org: in.org(), Name: in.Body.Name, Rules: registryRules(in.Body.Rules), Clients: in.Body.Clients, Role: in.Body.Role,
-		RequireCertificate: in.Body.RequireCertificate}
+		RequireCertificate: in.Body.RequireCertificate, Metadata: in.Body.Metadata.text()}
 	d, err := s.registry.Hostnames.Directory(ctx)
 	if err != nil {
 		return nil, err
@@ -171,6 +175,8 @@ type UserChange struct {
 
 	Role *string `json:"role,omitempty" enum:"actor,provider,bridge" doc:"The user's role in a home."`
 
+	MetadataPatch exactObject `json:"metadata_patch,omitempty" doc:"Changes these keys of its metadata; null removes one. Existing devices keep theirs."`
+
 	RequireCertificate *bool `json:"require_certificate,omitempty" doc:"If true, its connections without a client certificate end."`
 }
 
@@ -191,6 +197,11 @@ func (s *server) updateUser(ctx context.Context, actor iam.Actor, in *struct {
 		}
 		if in.Body.Clients != nil {
 			if err := s.registry.Users.SetUserClients(ctx, actor, in.org(), in.Name, *in.Body.Clients); err != nil {
+				return err
+			}
+		}
+		if in.Body.MetadataPatch != nil {
+			if err := s.registry.Users.PatchUserMetadata(ctx, actor, in.org(), in.Name, in.Body.MetadataPatch.text()); err != nil {
 				return err
 			}
 		}

@@ -66,7 +66,8 @@ func (f *feed) admitsMapped(text string) bool {
 		return f.allows(anyTopic) || f.topics.Discovers()
 	}
 	event, isEvent := f.topics.Event(name)
-	return match.Role == mapping.Metadata || isEvent && f.allows(event.Type+":"+event.Device)
+	allowed := func(typ string) bool { return f.allows(typ + ":" + event.Device) }
+	return match.Role == mapping.Metadata || isEvent && slices.ContainsFunc(f.topics.Sharing(event.Type), allowed)
 }
 
 // readings converts the waiting samples for display, oldest first.
@@ -123,7 +124,7 @@ func (f *feed) decode(waiting map[string]sample) {
 func (f *feed) undecoded(name topic.Name, s sample) (r reading, failed bool) {
 	event, _ := f.topics.Event(name)
 	source := event.Type + ":" + event.Device
-	if !f.topics.Decodes(event) || !f.mayShow(source) {
+	if !f.topics.Decodes(event) || f.topics.Shares(event.Type) || !f.mayShow(source) {
 		return r, false
 	}
 	r = readingOf(mapper.Event{Source: source}, event.EventName(), s.at)

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/telemetry/mapper"
 )
@@ -110,6 +111,7 @@ func postedMapping(r *http.Request, before *mapping.Mapping) (mapping.Mapping, e
 		Commands: postedLines(r, "commands"), Replies: postedLines(r, "replies"), Ignore: postedLines(r, "ignore"),
 		Online: posted(r, "online"), Offline: posted(r, "offline"), TimeField: posted(r, "time_field"),
 		State: posted(r, "state"), AWSShadow: posted(r, "aws_shadow") != "",
+		Where: posted(r, "where"), Adopt: postedLines(r, "adopt"),
 		ConvertIDs: posted(r, "convert_ids") != "", Confine: posted(r, "confine") != "",
 	}
 	if before != nil && m.Preset != "" && (m.Preset != before.Preset || m.Prefix != before.Prefix) {
@@ -143,7 +145,7 @@ func mappingValues(m mapping.Mapping) url.Values {
 		"preset": {m.Preset}, "prefix": {m.Prefix}, "online": {m.Online}, "offline": {m.Offline}, "time_field": {m.TimeField},
 		"events": {strings.Join(m.Events, "\n")}, "presence": {strings.Join(m.Presence, "\n")},
 		"commands": {strings.Join(m.Commands, "\n")}, "replies": {strings.Join(m.Replies, "\n")}, "ignore": {strings.Join(m.Ignore, "\n")},
-		"register": {strconv.Itoa(m.Register)}, "state": {m.State},
+		"register": {strconv.Itoa(m.Register)}, "state": {m.State}, "where": {m.Where}, "adopt": {strings.Join(m.Adopt, "\n")},
 	}
 	if m.OfflineAfter > 0 {
 		v.Set("offline_after", m.OfflineAfter.String())
@@ -181,6 +183,9 @@ func (s *server) showTopics(w http.ResponseWriter, r *http.Request, p topicsPage
 		input{Name: "confine", Label: "A device's own credential", Folded: true,
 			Choices: []choice{{"", "follows the topic rules"}, {"yes", "is confined to its own topics"}}})
 	p.Options = []input{
+		{Name: "where", Label: "Take only new devices where", Max: selector.MaxLength, Optional: true,
+			Hint: `With a condition such as model = "EM500-PP", several types can share a preset. The one without a condition takes the rest.`},
+		templates("adopt", "Tags that become metadata", "Of ChirpStack's new devices, one a line, as in tags.site.", ""),
 		{Name: "prefix", Label: "Prefix of the preset's topics", Max: 100, Optional: true},
 		templates("ignore", "Ignore", "Topics that belong to no device, and are not recorded.", ""),
 		{Name: "state", Label: "Desired state", Hint: "What its topics begin with.", Example: "state/{device}", Max: 190, Optional: true},

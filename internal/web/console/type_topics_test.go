@@ -80,3 +80,17 @@ func TestMappedReadingsWithinGroup(t *testing.T) {
 	require.OK(t, err)
 	ends(t, events, 10*time.Second)
 }
+
+func TestTypesShareAPreset(t *testing.T) {
+	t.Parallel()
+	f := inPlant(t)
+	const page = "/devices/types/topics"
+	form := url.Values{"org": {"plant1"}, "name": {"lora"}, "register": {"50"}, "preset": {"chirpstack"}, "adopt": {"tags.hall"}}
+	f.post(t, page, form).is(t, http.StatusSeeOther)
+	form.Set("name", "pressure")
+	form.Set("where", "model =")
+	f.post(t, page, form).is(t, http.StatusUnprocessableEntity)
+	form.Set("where", `model = "PP-7"`)
+	f.post(t, page, form).is(t, http.StatusSeeOther)
+	f.do(t, "GET", page+"?org=plant1&type=pressure").is(t, http.StatusOK).says(t, "PP-7").says(t, "tags.hall")
+}

@@ -110,11 +110,12 @@ type userPage struct {
 	frame
 	said
 	userRow
-	Typed  []input // its name, and what it may do
-	IDs    input   // the client identifiers of its own
-	New    []shown // the password that was made just now
-	Asked  *answered
-	Tester []input
+	Typed     []input // its name, and what it may do
+	IDs       input   // the client identifiers of its own
+	Inherited input   // the metadata for its devices
+	New       []shown // the password that was made just now
+	Asked     *answered
+	Tester    []input
 
 	Username string // with which it connects
 }
@@ -134,6 +135,15 @@ func (p *userPage) typed(u records.User, rules string) {
 		Hint: "Write one on each line. No other user can use them. In rules, %c stands for these identifiers."}
 }
 
+// userMetadataInput returns the field for a user's metadata, as it was typed if it was.
+func userMetadataInput(r *http.Request, u records.User) input {
+	return refill(r, input{Name: "metadata", Label: "Metadata for its devices", Value: metadataText(u.Metadata), Type: "area", Rows: 2,
+		Max: records.MaxMetadata, Optional: true, Hint: "One key on each line, as in site = graz. The devices that it registers inherit it."})[0]
+}
+
+// ShownMetadata is the metadata that the page's form starts from, so that it saves only the person's changes.
+func (p userPage) ShownMetadata() string { return metadataText(p.Metadata) }
+
 func (s *server) newUser(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
 	return s.showNewUser(w, r, actor, userPage{}, records.User{}, "allow write home/%u/#\nallow read home/%u/#")
 }
@@ -147,12 +157,20 @@ func (s *server) showNewUser(w http.ResponseWriter, r *http.Request, actor iam.A
 	}
 	p.typed(u, rules)
 	p.Typed = append([]input{{Name: "name", Label: "Name", Value: u.Name, Max: iam.MaxUserName}}, p.Typed...)
+	if p.MayForAll("device:write") {
+		p.Typed = append(p.Typed, userMetadataInput(r, u))
+	}
 	return s.render(w, r, p.status(), "new_user.html", p)
 }
 
 func (s *server) makeUser(w http.ResponseWriter, r *http.Request, actor iam.Actor, org records.Org) (err error) {
 	u, text := records.User{Org: org.ID, Name: r.PostFormValue("name"), Role: r.PostFormValue("role")}, r.PostFormValue("rules")
 	u.Rules, err = users.ParseRules(text)
+	metadata, badMetadata := metadataPatch("", r.PostFormValue("metadata"))
+	if badMetadata != nil {
+		err = badMetadata
+	}
+	u.Metadata = metadata
 	var p userPage
 	if err == nil {
 		made, password, failed := s.registry.Users.CreateUser(r.Context(), actor, u)
@@ -187,6 +205,7 @@ func (s *server) showUser(w http.ResponseWriter, r *http.Request, actor iam.Acto
 	}
 	p.userRow, p.Username = rows[0], s.username(ctx, org, name)
 	p.typed(u, rules)
+	p.Inherited = userMetadataInput(r, u)
 	if p.May("explain") {
 		if p.Asked, err = s.answer(r, actor, u.Principal()); err != nil {
 			return err
@@ -231,6 +250,12 @@ func (s *server) changeUser(w http.ResponseWriter, r *http.Request, actor iam.Ac
 		}
 	case "role":
 		err = s.registry.Users.SetUserRole(ctx, actor, org.ID, name, r.PostFormValue("role"))
+	case "metadata":
+		var patch string
+		patch, err = metadataPatch(r.PostFormValue(shownMetadata), r.PostFormValue("metadata"))
+		if err == nil && patch != "" {
+			err = s.registry.Users.PatchUserMetadata(ctx, actor, org.ID, name, patch)
+		}
 	case "clients":
 		err = s.registry.Users.SetUserClients(ctx, actor, org.ID, name, strings.Fields(r.PostFormValue("clients")))
 	case "certificate-required", "certificate-optional":

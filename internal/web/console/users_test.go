@@ -108,7 +108,18 @@ func TestUsersOfAHome(t *testing.T) {
 	of := url.Values{"org": {"home00"}, "name": {"hue"}}
 	f.changing(t, "/users/new", of)("", "role", "provider").is(t, 200).says(t, "home00/hue")
 	a := f.changing(t, "/users/one/", of)("role", "role", "bridge").is(t, 200).says(t, `<option value="bridge" selected>`)
-	if strings.Contains(a.body, "<textarea") {
+	if strings.Contains(a.body, `name="rules"`) || strings.Contains(a.body, `name="clients"`) {
 		t.Error("a user of a home is asked for rules")
 	}
+}
+
+func TestUserMetadata(t *testing.T) {
+	t.Parallel()
+	f := inPlant(t)
+	form := url.Values{"org": {"plant1"}, "name": {"plc"}, "metadata": {"site"}}
+	f.post(t, "/users/new", form).is(t, http.StatusUnprocessableEntity).says(t, "a key and a value")
+	form.Set("metadata", "site = graz\nfloor = 2")
+	f.post(t, "/users/new", form).is(t, http.StatusOK).says(t, "site = graz</code>")
+	change := f.changing(t, "/users/one/", url.Values{"org": {"plant1"}, "name": {"plc"}})
+	change("metadata", "before.metadata", "site = graz", "metadata", "site = linz").says(t, "site = linz</code>").says(t, "floor = 2</code>")
 }

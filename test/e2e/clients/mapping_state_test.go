@@ -53,11 +53,16 @@ func (p *plant) newSchema(schema string) string {
 
 // The first message of a new device already gives it a state and a last event.
 func mappedState(p *plant) {
+	p.says("", meterType...)
+	p.firstMessageGivesState("site/a/m1/data", `{"kwh":21}`)
+}
+
+// firstMessageGivesState publishes the event data of meter:m1, with 21 for kwh.
+func (p *plant) firstMessageGivesState(topic, payload string) {
 	const jsonType = "application/json"
 	draft := func(path, format string, a ...any) string {
 		return p.changes(http.MethodPost, "/draft"+path, jsonType, fmt.Sprintf(format, a...))
 	}
-	p.says("", meterType...)
 	p.changes(http.MethodPut, "/config/lec", jsonType, `{"enabled":true,"ttlDays":1}`)
 	schema := p.newSchema(`{"type":"object","properties":{"kwh":{"type":"number"}}}`)
 	event := draft("/event/types", `{"name":"data","schemaId":%q}`, schema)
@@ -69,7 +74,7 @@ func mappedState(p *plant) {
 	draft("/device/types/meter/mappings", `{"logicalInterfaceId":%q,"propertyMappings":{"data":{"kwh":"$event.kwh * 2"}}}`, logical)
 	p.changes(http.MethodPatch, "/draft/device/types/meter", jsonType, `{"operation":"activate-configuration"}`)
 
-	p.publishes(p.user(p.t, "fleet"), "site/a/m1/data", `{"kwh":21}`)
+	p.publishes(p.user(p.t, "fleet"), topic, payload)
 	for path, want := range map[string]string{"/state/" + logical: `"kwh":42`, "/events/data": `"format":"json"`} {
 		require.EventuallyOK(p.t, timeout, "the answer matches", func() error {
 			status, answer := p.watson(http.MethodGet, "/device/types/meter/devices/m1"+path, jsonType, "")

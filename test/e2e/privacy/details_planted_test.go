@@ -24,8 +24,9 @@ import (
 
 // readable has the names of the API's fields that may be on disk in the clear, by the reason that docs/reference/encryption.md gives.
 var readable = map[string]string{
-	"names and ids": `id name names type user channel group`,
+	"names and ids": `id name names type user channel group clients`,
 	"labels":        `description label reason`,
+	"topic rules":   `rules.filter`,
 	"conditions":    `where equals`,
 	"settings":      `formula unit sent_unit states set client_id groups_claim scopes second_factor`,
 }
@@ -260,7 +261,11 @@ var destinations = strings.Fields("address addresses crl endpoint issuer jwks_ur
 
 // address fills in the parameters of a path. One that is not known is the first item of the list above it.
 func (p *planter) address(path string) string {
-	path = strings.NewReplacer("{org}", p.Org, "{type}/{id}", "pump/p1").Replace(path)
+	org := p.Org
+	if strings.HasPrefix(path, "/orgs/{org}/users") {
+		org = "plain1"
+	}
+	path = strings.NewReplacer("{org}", org, "{type}/{id}", "pump/p1").Replace(path)
 	for {
 		before, rest, found := strings.Cut(path, "/{")
 		if !found {
@@ -388,7 +393,7 @@ func (p *planter) search(stored map[string][]byte) {
 	}
 	allowed := strings.Fields(strings.Join(slices.Collect(maps.Values(readable)), " "))
 	for field, place := range found {
-		if describesDevice.MatchString(field.path) || !slices.Contains(allowed, lastName(field.path)) {
+		if describesDevice.MatchString(field.path) || !slices.Contains(allowed, lastName(field.path)) && !slices.Contains(allowed, field.path) {
 			p.T.Errorf("%s of %s is in the clear in %s: seal it, or list it in readable and in the manual", field.path, field.route, place)
 		}
 	}

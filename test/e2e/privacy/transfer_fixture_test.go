@@ -105,7 +105,9 @@ PATCH /rules {"rules": [{"action": "subscribe", "filter": "news/#"}]}
 POST /types {"id": "plug", "mapping": {"events": ["tele/{device}/{event}"], "register": 10}}
 POST /users {"name": "planteddora@example.com", "clients": ["phone"], "rules": [{"action": "publish", "filter": "tele/#"}]}
 PATCH /users/planteddora@example.com/limits {"client.queue_full": "refuse"}
-POST /users {"name": "old"}
+POST /types {"id": "lora", "mapping": {"preset": "chirpstack", "adopt": ["tags.site"]}}
+POST /types {"id": "gauge", "mapping": {"preset": "chirpstack", "where": "model = 'PP-7'"}}
+POST /users {"name": "old", "metadata": {"tenant": "planteddora@example.com"}}
 PATCH /users/old {"disabled": true}
 `
 

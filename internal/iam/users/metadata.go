@@ -1,0 +1,50 @@
+package users
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/sealed"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// PatchUserMetadata applies a JSON merge patch to the metadata that devices inherit from a user. Existing devices keep theirs.
+func (r *Service) PatchUserMetadata(ctx context.Context, a iam.Actor, org auth.OrgID, name, patch string) error {
+	ctx, _, err := r.access.Permit(ctx, a, org, rbac.UserWrite, rbac.WholeOrg)
+	if err != nil {
+		return err
+	}
+	if err := r.maySetMetadata(ctx, a, org); err != nil {
+		return err
+	}
+	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
+		// The audit log outlives an erasure, so it gets no values.
+		e := iam.Effect{Org: org, Action: "user.metadata", Target: name}
+		_, err := patchMetadata(ctx, tx, auth.Principal{Org: org, Kind: auth.User, ID: name}, patch)
+		return e, err
+	})
+}
+
+// maySetMetadata asks for the right to change every device, because a user's metadata decides which groups its devices join.
+func (r *Service) maySetMetadata(ctx context.Context, a iam.Actor, org auth.OrgID) error {
+	return r.access.May(ctx, a, org, rbac.DeviceWrite, rbac.WholeOrg)
+}
+
+func patchMetadata(ctx context.Context, tx *store.Tx, user auth.Principal, patch string) (string, error) {
+	before, err := records.CredentialMetadata(ctx, tx, user)
+	if err != nil {
+		return "", err
+	}
+	after, err := devices.PatchMetadata(before, patch)
+	if err != nil {
+		return "", err
+	}
+	const q = `UPDATE mqtt_user SET metadata = $3 WHERE org = $1 AND name = $2`
+	err = sealed.Exec(ctx, tx, q, user.Org, user.ID, sealed.UserMetadata.Arg(after, user.Org, user.ID))
+	return after, errs.While("update user", err)
+}
