@@ -4573,7 +4573,7 @@ func (c *Client) UpdateTeamMembers(ctx context.Context, org string, team string,
 	return out, err
 }
 
-// UpdateType: change the certificate lifetime or the description of a device type.
+// UpdateType: change the settings of a device type.
 func (c *Client) UpdateType(ctx context.Context, org string, typ string, in TypeChange) (out DeviceType, err error) {
 	err = c.Do(ctx, "PATCH", "/orgs/"+url.PathEscape(org)+"/types/"+url.PathEscape(typ), in, &out)
 	return out, err

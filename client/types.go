@@ -126,7 +126,7 @@ type AlarmRuleChange struct {
 	Equals        *string          `json:"equals,omitzero"`
 	Escalate      []EscalationStep `json:"escalate,omitzero"` // Empty: no escalation.
 	ForSeconds    *int64           `json:"for_seconds,omitzero"`
-	Group         *string          `json:"group,omitzero"`
+	Group         *string          `json:"group,omitzero"` // Empty: no limit to a group, as device and type need.
 	Hours         *string          `json:"hours,omitzero"` // Empty: always.
 	Hysteresis    *float64         `json:"hysteresis,omitzero"`
 	Notify        []string         `json:"notify,omitzero"` // Empty: the contacts that choose such alarms.
@@ -393,6 +393,7 @@ type Automation struct {
 	Type           string      `json:"type,omitzero"`
 	UntilCleared   string      `json:"until_cleared,omitzero"` // With on_alarm: the payload or the state for when the alarm clears.
 	Where          string      `json:"where,omitzero"`         // A condition. Group, type and where narrow each other.
+	Within         []string    `json:"within,omitzero"`        // It reaches only the devices of these groups.
 	Zone           string      `json:"zone,omitzero"`          // The time zone, such as Europe/Berlin. A schedule needs one.
 }
 
@@ -1147,6 +1148,7 @@ type DashboardLink struct {
 	Name    string    `json:"name,omitzero"`
 	Problem string    `json:"problem,omitzero"` // Why it does not open, and what helps; absent: it opens.
 	URL     string    `json:"url,omitzero"`     // Only when it is created.
+	Within  []string  `json:"within,omitzero"`  // It shows only devices of these groups, which its maker had.
 }
 
 // DashboardLinkTerms is as the API has it.
@@ -1306,6 +1308,7 @@ type Device struct {
 	Registers      bool           `json:"registers,omitzero"`       // The gateway registers and attaches unknown devices of existing types.
 	State          string         `json:"state,omitzero"`           // Only in that list. Online includes devices of a connected gateway.
 	StatedMetadata string         `json:"stated_metadata,omitzero"` // The owner's metadata as JSON, if the device has reported other. Conditions see this.
+	Through        string         `json:"through,omitzero"`         // The client that has last published for it, as kind:id, if that was not the device or its gateway.
 	Type           string         `json:"type"`
 	Value          any            `json:"value,omitzero"`   // Only in a list that is sorted by a channel: its latest number, or the start of its text.
 	Warning        string         `json:"warning,omitzero"` // Not in lists: the side effects of a change, such as other groups, or why a gateway does not act for a device.
@@ -1466,6 +1469,7 @@ type DeviceType struct {
 	Description      string    `json:"description,omitzero"`
 	ID               string    `json:"id"`
 	Mapping          Mapping   `json:"mapping,omitzero"`
+	OwnTopicsOnly    bool      `json:"own_topics_only,omitzero"` // It has no standard topics, and leaves those below iot-2/ to the topic rules.
 }
 
 // DeviceWithToken is as the API has it.
@@ -1484,6 +1488,7 @@ type DeviceWithToken struct {
 	Registers      bool           `json:"registers,omitzero"`       // The gateway registers and attaches unknown devices of existing types.
 	State          string         `json:"state,omitzero"`           // Only in that list. Online includes devices of a connected gateway.
 	StatedMetadata string         `json:"stated_metadata,omitzero"` // The owner's metadata as JSON, if the device has reported other. Conditions see this.
+	Through        string         `json:"through,omitzero"`         // The client that has last published for it, as kind:id, if that was not the device or its gateway.
 	Token          string         `json:"token"`                    // Shown this once; the server keeps a hash only.
 	Topic          string         `json:"topic,omitzero"`           // In a plain or home organisation: a topic for its events, if its type's mapping gives one.
 	Type           string         `json:"type"`
@@ -3546,7 +3551,8 @@ type NewDeviceType struct {
 	Class            string  `json:"class,omitzero"`             // A gateway may act for the devices attached to it.
 	Description      string  `json:"description,omitzero"`
 	ID               string  `json:"id"`
-	Mapping          Mapping `json:"mapping,omitzero"` // Its topics, in an organisation with the profile plain or home.
+	Mapping          Mapping `json:"mapping,omitzero"`         // Its own topics. Without any, it uses the standard ones below iot-2/.
+	OwnTopicsOnly    bool    `json:"own_topics_only,omitzero"` // It has no standard topics, and leaves those below iot-2/ to the topic rules.
 }
 
 // NewDownloadToken is as the API has it.
@@ -3698,12 +3704,15 @@ type NewMute struct {
 
 // NewOrg is as the API has it.
 type NewOrg struct {
-	Home        Home   `json:"home,omitzero"`         // For the profile home only.
+	Hemtjanst   *bool  `json:"hemtjanst,omitzero"`    // MQTT users with a role have the topics of Hemtjänst.
+	Home        Home   `json:"home,omitzero"`         // With hemtjanst only.
 	ID          string `json:"id,omitzero"`           // Made by the server if absent.
 	Name        string `json:"name,omitzero"`         // The display name; default: the id.
-	PartitionBy string `json:"partition_by,omitzero"` // For the profile plain: the topic levels that decide, as in site/{key}/#.
+	OwnTopics   *bool  `json:"own_topics,omitzero"`   // There are topics beside the standard ones. The first MQTT user, mapping or topic rule turns this on.
+	PartitionBy string `json:"partition_by,omitzero"` // With own topics: the topic levels that decide, as in site/{key}/#.
 	Partitions  int64  `json:"partitions,omitzero"`   // Among how many its messages are divided, up to 64. 0 means 1.
-	Profile     string `json:"profile,omitzero"`
+	Profile     string `json:"profile,omitzero"`      // Chooses the settings that are absent: iot-2 for watson, plain for own_topics, home for hemtjanst.
+	Watson      *bool  `json:"watson,omitzero"`       // Watson's conventions: all of iot-2/ is reserved, with monitoring messages and alarms there.
 }
 
 // NewOwner is as the API has it.
@@ -3847,13 +3856,16 @@ type OfflineQueueFilter struct {
 type Org struct {
 	Created      time.Time `json:"created"`
 	Disabled     bool      `json:"disabled"`
-	Home         Home      `json:"home,omitzero"` // Of an organisation with the profile home.
+	Hemtjanst    bool      `json:"hemtjanst"`     // MQTT users with a role have the topics of Hemtjänst.
+	Home         Home      `json:"home,omitzero"` // With hemtjanst.
 	ID           string    `json:"id"`            // Six lower-case letters or digits.
 	Name         string    `json:"name"`
+	OwnTopics    bool      `json:"own_topics"`            // There are topics beside the standard ones. The first MQTT user, mapping or topic rule turns this on.
 	PartitionBy  string    `json:"partition_by,omitzero"` // The topic levels that decide the partition.
 	Partitions   int64     `json:"partitions,omitzero"`   // Among how many its messages are divided; absent for one.
-	Profile      string    `json:"profile"`               // The topics of the organisation: iot-2 for devices and applications, plain for MQTT users with rules, home for MQTT users with a role and the topics of Hemtjänst.
+	Profile      string    `json:"profile"`               // The profile that it was created with. It chose only the first settings.
 	SecondFactor bool      `json:"second_factor"`         // Its members need a second factor.
+	Watson       bool      `json:"watson"`                // Watson's conventions: all of iot-2/ is reserved, with monitoring messages and alarms there.
 }
 
 // OrgAlertChoice is as the API has it.
@@ -3868,12 +3880,15 @@ type OrgAlertChoice struct {
 
 // OrgChange is as the API has it.
 type OrgChange struct {
-	Disabled     *bool       `json:"disabled,omitzero"` // Disabled: every connection of the organisation is closed at once.
-	Home         *HomeChange `json:"home,omitzero"`     // For the profile home only.
+	Disabled     *bool       `json:"disabled,omitzero"`  // Disabled: every connection of the organisation is closed at once.
+	Hemtjanst    *bool       `json:"hemtjanst,omitzero"` // MQTT users with a role have the topics of Hemtjänst.
+	Home         *HomeChange `json:"home,omitzero"`      // With hemtjanst only.
 	Name         *string     `json:"name,omitzero"`
-	PartitionBy  *string     `json:"partition_by,omitzero"`  // For the profile plain: the topic levels that decide, as in site/{key}/#.
+	OwnTopics    *bool       `json:"own_topics,omitzero"`    // There are topics beside the standard ones. The first MQTT user, mapping or topic rule turns this on.
+	PartitionBy  *string     `json:"partition_by,omitzero"`  // With own topics: the topic levels that decide, as in site/{key}/#.
 	Partitions   *int64      `json:"partitions,omitzero"`    // More partitions, up to 64. Clients are kept out until get-partitions no longer says changing.
 	SecondFactor *bool       `json:"second_factor,omitzero"` // Members must sign in with a second factor to see the organisation.
+	Watson       *bool       `json:"watson,omitzero"`        // Watson's conventions: all of iot-2/ is reserved, with monitoring messages and alarms there.
 }
 
 // OrgFall is as the API has it.
@@ -4794,7 +4809,7 @@ type ServerNotice struct {
 // Service is as the API has it.
 type Service struct {
 	Created     time.Time `json:"created"`
-	Description string    `json:"description,omitzero"`
+	Description string    `json:"description,omitzero"` // Absent in a change: it stays.
 	Disabled    bool      `json:"disabled"`
 	Groups      []string  `json:"groups,omitzero"` // Resource groups. Not in lists.
 	ID          string    `json:"id"`
@@ -4804,10 +4819,10 @@ type Service struct {
 
 // ServiceGives is as the API has it.
 type ServiceGives struct {
-	Description string   `json:"description,omitzero"`
-	Groups      []string `json:"groups,omitzero"`  // Resource groups. Not in lists.
-	Limited     bool     `json:"limited,omitzero"` // Limit its rights to the devices in groups. Only false lifts a limit.
-	Role        string   `json:"role"`             // The most that its API keys may do. You cannot grant rights that you lack.
+	Description string   `json:"description,omitzero"` // Absent in a change: it stays.
+	Groups      []string `json:"groups,omitzero"`      // Resource groups. Not in lists.
+	Limited     bool     `json:"limited,omitzero"`     // Limit its rights to the devices in groups. Only false lifts a limit.
+	Role        string   `json:"role"`                 // The most that its API keys may do. You cannot grant rights that you lack.
 }
 
 // Session is as the API has it.
@@ -5002,10 +5017,10 @@ type TeamChange struct {
 // TeamGives is as the API has it.
 type TeamGives struct {
 	BeyondGroups bool     `json:"beyond_groups,omitzero"` // Allow that a team gives people more devices than the groups to which they are limited.
-	Description  string   `json:"description,omitzero"`
-	Groups       []string `json:"groups,omitzero"`  // Resource groups. Not in lists.
-	Limited      bool     `json:"limited,omitzero"` // Limit its rights to the devices in groups. Only false lifts a limit.
-	Role         string   `json:"role"`             // You cannot grant rights that you lack.
+	Description  string   `json:"description,omitzero"`   // Absent: it stays.
+	Groups       []string `json:"groups,omitzero"`        // Resource groups. Not in lists.
+	Limited      bool     `json:"limited,omitzero"`       // Limit its rights to the devices in groups. Only false lifts a limit.
+	Role         string   `json:"role"`                   // You cannot grant rights that you lack.
 }
 
 // Threshold is as the API has it.
@@ -5157,6 +5172,7 @@ type TunnelRequest struct {
 type TypeChange struct {
 	CertificateHours int64   `json:"certificate_hours"` // The lifetime of new device certificates; 0: 24 hours.
 	Description      *string `json:"description,omitzero"`
+	OwnTopicsOnly    *bool   `json:"own_topics_only,omitzero"` // It has no standard topics, and leaves those below iot-2/ to the topic rules.
 }
 
 // TypeCommands is as the API has it.
@@ -5212,6 +5228,7 @@ type UploadFile struct {
 type User struct {
 	Clients            []string       `json:"clients,omitzero"` // The client identifiers that %c may stand for. Not in lists.
 	Created            time.Time      `json:"created"`
+	DefaultRules       bool           `json:"default_rules,omitzero"` // Nobody has chosen its rules. It loses them when a rule of the organisation allows something.
 	Disabled           bool           `json:"disabled"`
 	Imported           bool           `json:"imported,omitzero"` // It has not connected yet since its password was imported.
 	Metadata           map[string]any `json:"metadata,omitzero"` // The devices that it registers inherit this. Not in lists.
@@ -5242,6 +5259,7 @@ type UserProperty struct {
 type UserWithPassword struct {
 	Clients            []string       `json:"clients,omitzero"` // The client identifiers that %c may stand for. Not in lists.
 	Created            time.Time      `json:"created"`
+	DefaultRules       bool           `json:"default_rules,omitzero"` // Nobody has chosen its rules. It loses them when a rule of the organisation allows something.
 	Disabled           bool           `json:"disabled"`
 	Imported           bool           `json:"imported,omitzero"` // It has not connected yet since its password was imported.
 	Metadata           map[string]any `json:"metadata,omitzero"` // The devices that it registers inherit this. Not in lists.

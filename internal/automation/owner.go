@@ -61,7 +61,10 @@ func (x *record) belonging() access.Belonging {
 	needs, _ := x.needs()
 	b := access.Belonging{Kind: "automation", ID: x.id, Name: x.Name, Owner: x.owner.Principal, Needs: rbac.Of(needs...), NeedsAll: true,
 		Idle: x.Paused && x.reason != errs.Message(errOwnerGone)}
-	b.Uses = b.Needs | readPermissions
+	b.Uses, b.Groups = b.Needs|readPermissions, x.within()
+	if x.Group != "" {
+		b.Groups = []string{x.Group}
+	}
 	if x.Report != "" {
 		b.Kind = "report"
 	}

@@ -4,9 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"reflect"
+	"slices"
+	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/device/desired"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
@@ -108,7 +112,7 @@ func (s *Service) ownerPermissions(ctx context.Context, x *record) (rights, erro
 	needs, _ := x.needs()
 	err = s.cfg.Access.CheckReach(ctx, x.owner.Actor(), x.org, rbac.Of(needs...))
 	if errors.Is(err, access.ErrReachLost) {
-		return r, errs.E(errs.Conflict, "its owner has been limited to groups with fewer devices; give them back, or save it again to take it over")
+		return r, errs.E(errs.Conflict, "its owner has been limited to groups with fewer devices; give them back, or save it unchanged to take it over")
 	}
 	return r, err
 }
@@ -116,19 +120,48 @@ func (s *Service) ownerPermissions(ctx context.Context, x *record) (rights, erro
 // namesTargets reports whether d names its devices, or their group.
 func (d *Definition) namesTargets() bool { return d.Group != "" || len(d.Devices) > 0 }
 
-// reachAfter returns the reach of an automation that replaces old: the actor's rights, for no more devices than old had.
-// A definition that names its devices or their group needs no such bound.
+// reachAfter returns the reach of an automation that replaces old. A definition that names its devices or their group has the actor's rights.
+// Any other keeps the devices of old, so the actor must have them all, or save it unchanged to settle for fewer.
 func (s *Service) reachAfter(ctx context.Context, a iam.Actor, org auth.OrgID, d *Definition, old *record) (*iam.Reach, error) {
 	within := rbac.Rights{Set: rbac.All}
-	if old.owner.Reach != nil && !d.namesTargets() {
-		held, err := s.cfg.Access.RightsOfReach(ctx, org, old.owner.Reach)
-		if err != nil {
-			return nil, err
-		}
-		needs, _ := old.needs()
-		within.Limited, within.Groups = held.Reach(needs[0])
+	if old.owner.Reach == nil || d.namesTargets() {
+		return s.cfg.Access.NewReach(ctx, a, org, within)
 	}
-	return s.cfg.Access.NewReach(ctx, a, org, within)
+	held, err := s.cfg.Access.RightsOfReach(ctx, org, old.owner.Reach)
+	if err != nil {
+		return nil, err
+	}
+	within.Limited, within.Groups = old.devicesIn(held)
+	reach, err := s.cfg.Access.NewReach(ctx, a, org, within)
+	if err != nil {
+		return nil, err
+	}
+	limited, groups := d.devicesIn(reach.Held())
+	switch {
+	case limited == within.Limited && slices.Equal(groups, within.Groups):
+	case len(groups) == 0: // the actor lacks the permission, which rightsFor says better
+	case reflect.DeepEqual(*d, old.Definition):
+		warning.From(ctx).Add("from now on it covers only the devices of the groups " + strings.Join(groups, ", "))
+	default:
+		return nil, errs.E(errs.Conflict, "it would lose devices, because you have only the groups %s; name a group, or save it unchanged first to accept that",
+			strings.Join(groups, ", "))
+	}
+	return reach, nil
+}
+
+// within returns the groups to which the reach of x limits it, unless it names its devices.
+func (x *record) within() []string {
+	if x.owner.Reach == nil || x.namesTargets() {
+		return nil
+	}
+	_, groups := x.devicesIn(x.owner.Reach.Held())
+	return groups
+}
+
+// devicesIn returns the devices on which d can act with some rights.
+func (d *Definition) devicesIn(held rbac.Held) (limited bool, groups []string) {
+	needs, _ := d.needs()
+	return held.Reach(needs[0])
 }
 
 // ConvertReach gives the automations from before stored format 20 a reach. For a personal one, that is its owner's present rights.

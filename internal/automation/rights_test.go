@@ -2,6 +2,7 @@ package automation
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/require"
@@ -186,6 +187,22 @@ func TestAutomationKeepsItsReach(t *testing.T) {
 	require.Value(w.Replace(w.ctx(), ann, w.org, "on", d))
 	w.runNow("on")
 	w.matches(w.sent("r1"), "on")
+}
+
+func TestEditTakesNoDevicesAway(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	d := lights("on", "18:00")
+	d.Group, d.Type = "", "lamp"
+	ann := w.member("ann", "member", "acme", "rival")
+	w.create(ann, d)
+	w.exec(`DELETE FROM resource_group_holder WHERE holder = 'ann' AND group_id = 'rival'`)
+	later := d
+	later.At = "19:00"
+	w.refused(iamtest.Second(w.Replace(w.ctx(), ann, w.org, "on", later)), "would lose devices")
+	require.Value(w.Replace(w.ctx(), ann, w.org, "on", d))
+	saved := require.Value(w.Replace(w.ctx(), ann, w.org, "on", later))
+	w.matches(strings.Join(saved.Within, " "), "acme")
 }
 
 func TestAnotherChangeChoosesNoNewGroup(t *testing.T) {

@@ -28,6 +28,7 @@ type Automation struct {
 	Definition
 	Owner    string      `json:"owner" doc:"Whose rights it runs with, as KIND:ID."`
 	Personal bool        `json:"personal,omitempty" doc:"Its owner is limited to groups, or it reports to its owner. Nobody else can change it."`
+	Within   []string    `json:"within,omitempty" doc:"It reaches only the devices of these groups."`
 	Trigger  string      `json:"trigger" doc:"In words."`
 	Action   string      `json:"action" doc:"In words."`
 	Problem  string      `json:"problem,omitempty" doc:"Why it cannot run, or why it was paused."`
@@ -93,6 +94,7 @@ func (s *Service) show(ctx context.Context, a iam.Actor, x *record) (Automation,
 		Definition:  x.Definition,
 		Owner:       x.ownerName(),
 		Personal:    x.isPersonal(),
+		Within:      x.within(),
 		Trigger:     x.triggerWords(),
 		Action:      x.actionWords(),
 		Problem:     x.reason,

@@ -233,7 +233,7 @@ func (c *conn) takeWill(grant *auth.Grant, limits *quota.Limits, p *mqtt.Connect
 	if grant.Asks(name) != (topic.Name{}) {
 		return errs.E(errs.Denied, "a will cannot be a request")
 	}
-	if w.Retain && !grant.Retain() {
+	if w.Retain && !grant.RetainsOn(name) {
 		if p.Version >= mqtt.V5 {
 			return protocolError(mqtt.RetainNotSupported, "will: retain is not available to this client [MQTT-3.2.2-13]")
 		}

@@ -139,7 +139,7 @@ func (c *conn) writeLocked(m *engine.Message, d *engine.Delivery, id uint16, dup
 	if m.Received != 0 && c.withholdStoredLocked(m) { // it may have waited in the connection
 		return false
 	}
-	if grant.SkipsSender(m.From) {
+	if grant.Skips(m.From, m.Topic) {
 		return false
 	}
 	if !grant.Receives(m.Topic) {

@@ -50,6 +50,9 @@ func (c *conn) refusedMessage(topic string, err error) error {
 	if c.rejectAsAWS(topic, err) {
 		return noticed{err}
 	}
+	if errors.Is(err, auth.ErrBarred) && c.version < mqtt.V5 { // the owner has chosen that, and the client's other devices go on
+		return noticed{err}
+	}
 	if c.b.cfg.Notice == nil {
 		return err
 	}

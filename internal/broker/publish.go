@@ -286,6 +286,8 @@ func (c *conn) releaseNagle() {
 	}
 }
 
+var errStandardRetained = errs.E(errs.Denied, "on the standard topics, only the server sets retained messages; leave the retain flag out")
+
 // message turns a PUBLISH that is allowed into a message of the organisation, in
 // work. handed, unless it is nil, is to be called when the engine has been given it.
 func (c *conn) message(grant *auth.Grant, p *mqtt.Publish, size int) (handed func(), err error) {
@@ -327,6 +329,12 @@ func (c *conn) message(grant *auth.Grant, p *mqtt.Publish, size int) (handed fun
 		}
 		grant = now
 		c.compose(&n, p)
+	}
+	if p.Retain && !grant.RetainsOn(n.name) {
+		if c.version >= mqtt.V5 {
+			return nil, c.refusedMessage(string(p.Topic), errStandardRetained)
+		}
+		p.Retain, c.work.message.Retain = false, false
 	}
 	c.markReplay(p)
 	if n.schema != nil {

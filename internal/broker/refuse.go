@@ -44,7 +44,7 @@ func (c *conn) dropped(topic, prefix string, err error) {
 	}
 }
 
-// isForbidden reports whether rules or the profile refuse a message, so that sending
+// isForbidden reports whether the grant refuses a message, so that sending
 // it again would not help.
 func isForbidden(err error) bool {
 	return err != nil && (errs.CodeOf(err) == errs.Denied || errs.CodeOf(err) == errs.Invalid)

@@ -179,7 +179,7 @@ func (b *Broker) publishWillOnce(ctx context.Context, w *engine.Will) bool {
 
 // allowWill checks that the principal may publish the will now.
 func allowWill(grant *auth.Grant, w *engine.Will) error {
-	if w.Message.Retain && !grant.Retain() {
+	if w.Message.Retain && !grant.RetainsOn(w.Message.Topic) {
 		return errs.E(errs.Denied, "retain is not available to this client")
 	}
 	return grant.Allow(auth.Publish, w.Message.Topic)

@@ -97,7 +97,7 @@ func alarmRuleCreate(e *env) *cobra.Command {
 func alarmRuleSet(e *env) *cobra.Command {
 	c := newCommand("set NAME", "Change a rule", args(1, 1))
 	c.Long = "What you do not give stays. A condition of another kind replaces the rule's, and --device, --type and\n" +
-		"--group replace each other. Alarms that still meet the rule stay as they are; the others clear."
+		"--group replace each other, but a group goes only with --remove group. Alarms that still meet the rule stay; the others clear."
 	c.Example = "  keepmq alarm rule set \"Too warm\" --above 32\n" +
 		"  keepmq alarm rule set \"Too warm\" --notify cook --escalate 15m:night-shift --escalate 1h:manager\n" +
 		"  keepmq alarm rule set Fridge --remove below,device"

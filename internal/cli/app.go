@@ -79,9 +79,9 @@ func (x *rights) flags(c *cobra.Command, role string) {
 // isLimited reports whether the rights cover only the devices of groups.
 func (x *rights) isLimited() bool { return x.limited || len(x.groups) > 0 }
 
-// namedLimit returns the field that lifts a limit to groups, if the flags name the limit. Otherwise a request keeps it.
-func namedLimit(c *cobra.Command) explicit {
-	return explicit{"limited": false}.ifGiven(c)
+// namedEmpty returns the fields that lift a limit to groups and clear a description, if the flags name them. Otherwise a request keeps both.
+func namedEmpty(c *cobra.Command) explicit {
+	return explicit{"limited": false, "description": ""}.ifGiven(c)
 }
 
 const beyondGroupsUsage = "allow that a team gives people more devices than their own groups have"
@@ -215,8 +215,7 @@ func serviceSet(e *env) *cobra.Command {
 			return err
 		}
 		in := client.ServiceGives{Description: about, Role: x.role, Limited: x.isLimited(), Groups: unlessEmpty(x.groups)}
-		takeIf(!c.Flags().Changed("description"), &in.Description, before.Description)
-		return answerOf(r.apiWith(namedLimit(c)).PutService(ctx, r.org, a[0], in)).print(e, e.printService)
+		return answerOf(r.apiWith(namedEmpty(c)).PutService(ctx, r.org, a[0], in)).print(e, e.printService)
 	})
 }
 

@@ -72,7 +72,7 @@ func (e *env) printAutomation(x client.Automation) error {
 	if x.UntilCleared == "" {
 		facts = append(facts, "Grace", span(int64(grace.Seconds())))
 	}
-	facts = append(facts, "Owner", x.Owner, "State", automationState(x), "Problem", x.Problem)
+	facts = append(facts, "Owner", x.Owner, "Within groups", strings.Join(x.Within, ", "), "State", automationState(x), "Problem", x.Problem)
 	if run := x.LastRun; run.ID != "" {
 		facts = append(facts, "Last run", strings.TrimSuffix(day(run.Due)+", "+run.State+": "+run.Summary, ": "))
 	}
@@ -241,16 +241,29 @@ func asAutomationFlags(x client.Automation, err error) (client.Automation, error
 	return x, err
 }
 
-// previewAutomation prints the devices that an automation would act on now.
-func (e *env) previewAutomation(c *cobra.Command, r *remote, in client.NewAutomation) error {
+// previewAutomation prints the devices that an automation would act on now. Unless it names a group, it stays within those of its reach.
+func (e *env) previewAutomation(c *cobra.Command, r *remote, in client.NewAutomation, within ...string) error {
 	if in.Type+in.Group+in.Where == "" {
 		return usage(c, "--dry-run counts the devices of --type, --group or --where")
 	}
-	chosen, err := sampleDevices(c.Context(), r, in.Type, in.Group, in.Where)
-	if err != nil {
-		return err
+	groups := within
+	if in.Group != "" || len(within) == 0 {
+		groups = []string{in.Group}
 	}
-	return e.printDryRun("act on", chosen)
+	for _, group := range groups {
+		chosen, err := sampleDevices(c.Context(), r, in.Type, group, in.Where)
+		if err != nil {
+			return err
+		}
+		action := "act on"
+		if group != in.Group {
+			action = "act, within the group " + group + ", on"
+		}
+		if err := e.printDryRun(action, chosen); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func automationCreate(e *env) *cobra.Command {
@@ -294,7 +307,7 @@ func automationSet(e *env) *cobra.Command {
 			return err
 		}
 		if *x.dryRun {
-			return e.previewAutomation(c, r, in)
+			return e.previewAutomation(c, r, in, old.Within...)
 		}
 		return answerOf(asAutomationFlags(r.api().PutAutomation(ctx, r.org, old.ID, in))).print(e, e.automationPrinter(ctx, r))
 	})

@@ -222,8 +222,10 @@ func linkScope(l client.DashboardLink) string {
 		return "device " + l.Device
 	case l.Group != "":
 		return "group " + l.Group
+	case len(l.Within) > 0:
+		return "devices " + inGroups(true, l.Within)
 	}
-	return "all devices that its maker sees"
+	return "all devices"
 }
 
 // findLink returns the ID of a link, given its ID or its name. A name must match only one link.

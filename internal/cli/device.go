@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -50,7 +51,7 @@ func deviceFacts(d client.Device, runs string) []string {
 		"Device", d.Type + " " + d.ID, "Class", d.Class, "Description", i.Description, "Manufacturer", i.Manufacturer,
 		"Model", i.Model, "Serial number", i.SerialNumber, "Runs", runs, "Firmware", i.FirmwareVersion,
 		"Hardware", i.HardwareVersion, "Place", i.DescriptiveLocation, "Client id", d.ClientID, "Gateway", d.Gateway,
-		"Metadata", metadata, "Conditions see", stated,
+		"Signs in through", d.Through, "Metadata", metadata, "Conditions see", stated,
 		"Registers", registers, "State", state(d.Disabled), "Created", day(d.Created),
 	}
 }
@@ -79,22 +80,40 @@ func deviceShow(e *env) *cobra.Command {
 func deviceCreate(e *env) *cobra.Command {
 	var in client.NewDevice
 	c := newCommand("create TYPE ID", "Create a device and print its token once", args(2, 2))
-	c.Example = "  keepmq type create sensor\n  keepmq device create sensor hall-1"
+	c.Long = "Create a device and print its token once. A type that does not exist yet is created too."
+	c.Example = "  keepmq device create sensor:hall-1"
 	c.Flags().StringVar(&in.Gateway, "gateway", "", "the gateway it is attached to, as TYPE:ID")
 	c.Flags().BoolVar(&in.Registers, "registers", false, "let a gateway register devices by publishing or subscribing for them")
 	c.Flags().BoolVar(&in.KeepHistory, "keep-history", false, "take over the history, alarms, meter exchanges and hand-overs of the deleted device with this id")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		in.Type, in.ID = a[0], a[1]
-		created, err := r.api().CreateDevice(ctx, r.org, in)
+		created, err := e.createDevice(ctx, r, in)
 		return answerOf(reread[client.Device](e, err)).print(e, func(d client.Device) error {
 			facts := append(deviceFacts(d, ""), "User name", userOf(created), "Token", created.Token)
 			if err := e.facts(facts...); err != nil {
 				return err
 			}
 			e.note("The token is shown only once; the server keeps only its hash.")
-			return e.printPublishLine(r, created)
+			return e.printPublishLine(ctx, r, created)
 		})
 	})
+}
+
+// createDevice creates a device and, if that is missing, its type. A device that is refused leaves no new type behind.
+func (e *env) createDevice(ctx context.Context, r *remote, in client.NewDevice) (client.DeviceWithToken, error) {
+	created, refusal := r.api().CreateDevice(ctx, r.org, in)
+	if !hasStatus(refusal, http.StatusNotFound) || in.Registers || in.KeepHistory {
+		return created, refusal
+	}
+	if _, err := r.api().CreateType(ctx, r.org, client.NewDeviceType{ID: in.Type, Class: records.ClassDevice}); err != nil {
+		return created, refusal // the type exists, or the caller may not create it
+	}
+	created, err := r.api().CreateDevice(ctx, r.org, in)
+	if err != nil {
+		return created, errors.Join(err, r.api().DeleteType(ctx, r.org, in.Type))
+	}
+	e.note("Created the device type %s.", in.Type)
+	return created, nil
 }
 
 func deviceDelete(e *env) *cobra.Command {
@@ -170,12 +189,22 @@ func deviceEnrol(e *env) *cobra.Command {
 	var ttl time.Duration
 	c := newCommand("enrol TYPE ID", "Create a one-time token that gets a device its certificate", args(2, 2))
 	c.Long = "Create a one-time token that gets a device its certificate.\n\n" +
-		"The device makes its own key, which never leaves it, and sends the token\nwith a certificate request. The token is valid for one key."
+		"The device makes its own key, which never leaves it, and sends the token\nwith a certificate request. The token is valid for one key.\n" +
+		"A device that does not exist yet is created, and so is its type."
 	c.Flags().Var(duration.NewFlag(&ttl, time.Hour), "expires", "how long it is valid, 1m to 7d")
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		in := client.NewEnrolment{TtlSeconds: int64(ttl / time.Second)}
-		created := answerOf(r.apiWith(explicit{"ttl_seconds": 0}).CreateEnrolment(ctx, r.org, a[0], a[1], in))
-		return created.print(e, func(t client.Enrolment) error {
+		enrol := func() (client.Enrolment, error) {
+			return r.apiWith(explicit{"ttl_seconds": 0}).CreateEnrolment(ctx, r.org, a[0], a[1], in)
+		}
+		enrolment, err := enrol()
+		if hasStatus(err, http.StatusNotFound) {
+			if _, refusal := e.createDevice(ctx, r, client.NewDevice{Type: a[0], ID: a[1]}); refusal == nil {
+				e.note("Created the device %s:%s.", a[0], a[1])
+				enrolment, err = enrol()
+			}
+		}
+		return answerOf(enrolment, err).print(e, func(t client.Enrolment) error {
 			return e.facts("Token", t.Token, "Valid until", day(t.Expires))
 		})
 	})

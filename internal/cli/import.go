@@ -62,9 +62,6 @@ func (e *env) mover(ctx context.Context, dry bool) (*mover, error) {
 	if err != nil {
 		return nil, err
 	}
-	if is.Profile != "plain" {
-		return nil, hint("make one with: keepmq org create NAME --profile plain; and name it with --org", "organisation %s has the profile %q, but MQTT users with their own topics need the profile plain", is.ID, is.Profile)
-	}
 	return &mover{e: e, r: r, dry: dry, id: is.ID}, nil
 }
 

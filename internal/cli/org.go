@@ -20,7 +20,7 @@ func orgCommand(e *env) *cobra.Command {
 
 func (e *env) printOrg(o client.Org) error {
 	var anonymous, topics string // left out where they are empty
-	if o.Profile == "home" {
+	if o.Hemtjanst {
 		anonymous, topics = "refused", "version 1"
 		if o.Home.Anonymous {
 			anonymous = "may watch"
@@ -41,7 +41,14 @@ func (e *env) printOrg(o client.Org) error {
 		partitions = fmt.Sprintf("%d, by %s", o.Partitions, o.PartitionBy)
 	}
 	return e.facts("Organisation", o.ID, "Name", o.Name, "Profile", o.Profile, "State", state(o.Disabled), "Created", day(o.Created),
-		"Topics", topics, "Anonymous clients", anonymous, "Second factor", factor, "Partitions", partitions)
+		"Watson's conventions", onOrOff(o.Watson), "Own topics", onOrOff(o.OwnTopics), "Hemtjänst", topics, "Anonymous clients", anonymous, "Second factor", factor, "Partitions", partitions)
+}
+
+func onOrOff(on bool) string {
+	if on {
+		return "on"
+	}
+	return "off"
 }
 
 func orgShow(e *env) *cobra.Command {
@@ -57,9 +64,9 @@ func orgShow(e *env) *cobra.Command {
 func orgCreate(e *env) *cobra.Command {
 	var in client.NewOrg
 	c := newCommand("create NAME", "Create an organisation", args(1, 1))
-	c.Example = "  keepmq org create \"North plant\"\n  keepmq org create --profile plain \"MQTT users\"\n  keepmq org create --profile home \"Our house\""
+	c.Example = "  keepmq org create \"North plant\"\n  keepmq org create --profile home \"Our house\""
 	c.Flags().StringVar(&in.ID, "id", "", "six lower-case letters or digits (default: generated)")
-	c.Flags().StringVar(&in.Profile, "profile", "iot-2", "its topics: iot-2 for devices and applications, plain for MQTT users with rules, home for those with a role")
+	c.Flags().StringVar(&in.Profile, "profile", "iot-2", "its first settings: iot-2, plain for a broker like Mosquitto, or home for Hemtjänst; org set changes them")
 	partitionFlags(c, &in.Partitions, &in.PartitionBy)
 	c.Flags().BoolVar(&in.Home.Anonymous, "anonymous", false, "in a home: anonymous clients may subscribe")
 	c.Flags().BoolVar(&in.Home.Prefix, "prefix", false, "in a home: every topic begins with the organisation's id and a slash")
@@ -148,17 +155,22 @@ func orgHistory(e *env) *cobra.Command {
 func orgSet(e *env) *cobra.Command {
 	var name, key string
 	var partitions int64
-	var factor bool
-	c := newCommand("set [ORG]", "Rename an organisation, require a second factor, or add partitions", args(0, 1))
+	var factor, watson, ownTopics, hemtjanst bool
+	c := newCommand("set [ORG]", "Change an organisation's name or settings", args(0, 1))
 	c.Flags().StringVar(&name, "name", "", "the new name")
 	c.Flags().BoolVar(&factor, "second-factor", false, "require a second factor of every member; =false makes it optional")
+	c.Flags().BoolVar(&watson, "watson", false, "follow Watson's conventions: reserve iot-2/, and publish monitoring messages and alarms there")
+	c.Flags().BoolVar(&ownTopics, "own-topics", false, "allow topics beside the standard ones; the first MQTT user, mapping or rule does that too")
+	c.Flags().BoolVar(&hemtjanst, "hemtjanst", false, "give the topics of Hemtjänst to the MQTT users with a role")
 	partitionFlags(c, &partitions, &key)
 	yes := yesFlag(c)
 	return withRun(c, func(ctx context.Context, a []string) error {
 		change := client.OrgChange{Name: ifGiven(c, "name", name), SecondFactor: ifGiven(c, "second-factor", factor)}
 		change.Partitions, change.PartitionBy = ifGiven(c, "partitions", partitions), ifGiven(c, "partition-by", key)
+		change.Watson, change.OwnTopics = ifGiven(c, "watson", watson), ifGiven(c, "own-topics", ownTopics)
+		change.Hemtjanst = ifGiven(c, "hemtjanst", hemtjanst)
 		if isZero(change) {
-			return usage(c, "give --name, --second-factor, --partitions or --partition-by")
+			return usage(c, "give --name, --second-factor, --watson, --own-topics, --hemtjanst, --partitions or --partition-by")
 		}
 		if err := checkPartitions(c, partitions); err != nil {
 			return err
@@ -255,7 +267,7 @@ func orgRules(e *env) *cobra.Command {
 		if err := answerOf(r.api().UpdateRules(ctx, r.org, in)).print(e, e.printRules); err != nil || len(rules) == 0 {
 			return err
 		}
-		e.note("A user's own rules override these. Users created before there were any may do everything; check keepmq user list.")
+		e.note("A user's own rules override these; keepmq user list shows them.")
 		return nil
 	})
 }

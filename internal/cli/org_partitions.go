@@ -14,7 +14,7 @@ import (
 
 func partitionFlags(c *cobra.Command, count *int64, key *string) {
 	c.Flags().Int64Var(count, "partitions", 0, "divide its messages among so many partitions, up to 64; this cannot be lowered later")
-	c.Flags().StringVar(key, "partition-by", "", "with the profile plain: the topic levels that decide the partition, as in 'site/{key}/#'")
+	c.Flags().StringVar(key, "partition-by", "", "with own topics: the topic levels that decide the partition, as in 'site/{key}/#'")
 }
 
 // checkPartitions refuses a --partitions that no organisation can have.
@@ -37,7 +37,7 @@ func (e *env) repartition(ctx context.Context, r *remote, change client.OrgChang
 	}
 	newKey := change.PartitionBy != nil && *change.PartitionBy != o.PartitionBy
 	differs := newKey || change.Partitions != nil && *change.Partitions > now.Partitions
-	if differs && o.Profile != "home" { // the server refuses a home
+	if differs && !o.Hemtjanst { // the server refuses a home
 		if !newKey && *change.Partitions <= now.OnlineUpTo {
 			e.note("The organisation's clients stay connected. Their messages wait for a few seconds.")
 		} else {

@@ -122,7 +122,7 @@ func askAboutLosses(c *cobra.Command) lossQuestion {
 	return lossQuestion{yes: yesFlag(c), dryRun: c.Flags().Bool("dry-run", false, "name who and what would lose access, and change nothing")}
 }
 
-// run lists the access that members would lose through the settings (nil: through deletion), and asks at a terminal. It reports whether to continue.
+// run lists the access that members would lose through the settings (nil: through deletion), and asks. It reports whether to continue.
 func (q lossQuestion) run(ctx context.Context, e *env, r *remote, name string, settings *client.SignInSettings) (bool, error) {
 	losses, err := r.api().PreviewSignInProvider(ctx, r.org, name, client.ProviderProposal{Settings: valueOf(settings)})
 	if *q.dryRun {
@@ -136,11 +136,10 @@ func (q lossQuestion) run(ctx context.Context, e *env, r *remote, name string, s
 		r.note("Warning: %s", loss.Summary+".")
 	}
 	switch {
-	case !e.asks(*q.yes):
-		return true, nil
-	case settings == nil:
+	case *q.yes:
+	case settings == nil && e.asks(false):
 		return true, e.confirmed("Really delete sign-in-provider "+name+"?", "nothing was changed")
-	case len(losses.Items) > 0:
+	case settings != nil && len(losses.Items) > 0:
 		return true, e.agreed("Change the provider?", "nothing was changed")
 	}
 	return true, nil

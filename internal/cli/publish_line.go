@@ -12,14 +12,14 @@ import (
 )
 
 // printPublishLine prints a mosquitto_pub command that publishes as a new device.
-func (e *env) printPublishLine(r *remote, d client.DeviceWithToken) error {
+func (e *env) printPublishLine(ctx context.Context, r *remote, d client.DeviceWithToken) error {
 	host, port := e.brokerAddress(r)
 	topic := "iot-2/evt/status/fmt/json"
 	if d.Class == "Gateway" {
 		topic = "iot-2/type/" + d.Type + "/id/" + d.ID + "/evt/status/fmt/json"
 	}
 	client := d.ClientID
-	if d.Username != "" {
+	if d.Username != "" && publishesOnOwnTopics(ctx, r, d) {
 		client, topic = d.ID, first(d.Topic, "TOPIC")
 		e.note("It may use any client id. Its rights are the organisation's rules (keepmq org rules), or its own topics if its type has --confine.")
 	}
@@ -27,6 +27,18 @@ func (e *env) printPublishLine(r *remote, d client.DeviceWithToken) error {
 		e.trustOption(r), shellWord(host), shellWord(port), shellWord(client), shellWord(userOf(d)), shellWord(d.Token), shellWord(topic))
 	_, err := fmt.Fprintf(e.out, "\nPublish as this device:\n  %s\n", printable(line))
 	return err
+}
+
+// publishesOnOwnTopics reports whether a new device may use the topic of its type's mapping, or has no standard topics.
+func publishesOnOwnTopics(ctx context.Context, r *remote, d client.DeviceWithToken) bool {
+	if typ, err := r.api().GetType(ctx, r.org, d.Type); err == nil && typ.OwnTopicsOnly {
+		return true
+	}
+	if d.Topic == "" {
+		return false
+	}
+	answer, err := r.api().Explain(ctx, r.org, client.ExplainQuery{Who: "device:" + d.Type + ":" + d.ID, Action: "publish", Topic: d.Topic})
+	return err == nil && answer.Allowed
 }
 
 // printUserLine prints a mosquitto_pub command that publishes as a new MQTT user.

@@ -56,8 +56,7 @@ func teamSet(e *env) *cobra.Command {
 			return err
 		}
 		in := client.TeamGives{Description: about, Role: x.role, Limited: x.isLimited(), Groups: unlessEmpty(x.groups), BeyondGroups: x.beyond}
-		takeIf(!c.Flags().Changed("description"), &in.Description, before.Description)
-		return answerOf(r.apiWith(namedLimit(c)).PutTeam(ctx, r.org, a[0], in)).print(e, e.printTeam)
+		return answerOf(r.apiWith(namedEmpty(c)).PutTeam(ctx, r.org, a[0], in)).print(e, e.printTeam)
 	})
 }
 

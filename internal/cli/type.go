@@ -22,6 +22,9 @@ func (e *env) printType(t client.DeviceType) error {
 		hours = itoa(t.CertificateHours) + " hours"
 	}
 	facts := []string{"Device type", t.ID, "Class", t.Class, "Description", t.Description, "Certificates good for", hours, "Created", day(t.Created)}
+	if t.OwnTopicsOnly {
+		facts = append(facts, "Standard topics", "none; it gets them with --own-topics-only=false")
+	}
 	return e.facts(append(facts, mappingFacts(t.Mapping)...)...)
 }
 
@@ -79,13 +82,15 @@ func typeUpdate(e *env) *cobra.Command {
 	c.Example = "  keepmq type set meter --presence 'site/+/{device}/status' --confine\n  keepmq type set meter --certificate-hours 720"
 	c.Flags().Int64Var(&in.CertificateHours, "certificate-hours", 0, certificateHours)
 	description := c.Flags().String("description", "", "a name or description to display")
-	c.Flags().BoolVar(&unmap, "unmap", false, "take all topics from the type; its devices and their history stay")
+	c.Flags().BoolVar(&unmap, "unmap", false, "take the mapping from the type; its devices and their history stay")
+	ownOnly := c.Flags().Bool("own-topics-only", false, "leave the type's topics below iot-2/ to the topic rules; =false gives it the standard topics")
 	topics.add(c)
 	return withRun(c, func(ctx context.Context, a []string) error {
 		_, remaps := topics.over(c, client.Mapping{})
 		hours := c.Flags().Changed("certificate-hours")
 		in.Description = ifGiven(c, "description", *description)
-		settings := hours || in.Description != nil
+		in.OwnTopicsOnly = ifGiven(c, "own-topics-only", *ownOnly)
+		settings := hours || in.Description != nil || in.OwnTopicsOnly != nil
 		switch {
 		case !remaps && !unmap && !settings:
 			return usage(c, "say what to change, such as --events or --certificate-hours")

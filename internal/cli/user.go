@@ -15,7 +15,7 @@ import (
 
 func userCommand(e *env) *cobra.Command {
 	off, on := client.UserChange{Disabled: new(true)}, client.UserChange{Disabled: new(false)}
-	return group("user", "MQTT users, of organisations with the profile plain or home",
+	return group("user", "MQTT users, which sign in with a name and a password",
 		userCreate(e), userList(e), userSet(e), userRotate(e),
 		setCommand(e, "disable NAME", "Close the connections of a plain MQTT user and refuse new ones", op.UpdateUser, &off, e.printUser),
 		setCommand(e, "enable NAME", "Let a plain MQTT user connect again", op.UpdateUser, &on, e.printUser),

@@ -22,7 +22,6 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/applications"
 	"github.com/keepmq/keepmq/internal/iam/authorities"
 	"github.com/keepmq/keepmq/internal/iam/branding"
-	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/incident"
 	"github.com/keepmq/keepmq/internal/incident/accesslog"
@@ -397,12 +396,10 @@ func (s *Set) buildIntegrations(p Process) {
 	})
 	s.Connections = connevents.New(connevents.Config{
 		Engine: s.Engine, Log: s.log, Port: p.MQTTPort, Exists: s.Registry.Access.Exists, Settle: p.Cluster.Settle,
-		Orgs: func(ctx context.Context) ([]auth.OrgID, error) {
-			return s.Registry.Orgs.OrgsWith(ctx, records.ProfileIoT2)
-		},
+		Orgs: s.Registry.Orgs.WatsonOrgs,
 		Has: func(ctx context.Context, org auth.OrgID) (bool, error) {
-			profile, err := s.Registry.Orgs.ProfileOf(ctx, org)
-			return profile == records.ProfileIoT2, err
+			names, err := s.Registry.Hostnames.Directory(ctx)
+			return err == nil && names.Orgs[org].Watson, err
 		},
 	})
 }

@@ -160,7 +160,6 @@ func (s *Set) NoteRequest(a iam.Actor, org auth.OrgID, p rbac.Permission) {
 }
 
 // guards passes each guarded message to device management or to the keeper of homes.
-// No organisation has topics of both.
 type guards struct{ homes, manage broker.Guard }
 
 func (g guards) of(m *engine.Message) broker.Guard {

@@ -56,6 +56,7 @@ func (s *Set) Run(ctx context.Context) {
 		{"alerts", s.Alerts.WatchMemberships},
 		{"alerts", s.Alerts.Run},
 		{"alerts", s.resolveAlerts},
+		{"alerts", s.alertOfOpenUsers},
 		{"alerts", func(ctx context.Context) { s.Alerts.Watch(ctx, s.Brokers().Traffic) }},
 		{"e-mail", s.Post.Run},
 		{"e-mail", s.Registry.People.AnswerForgotten},
@@ -154,7 +155,7 @@ func (s *Set) renewEvidence(ctx context.Context) {
 func (s *Set) TypeChanged(ctx context.Context, c devices.TypeChange) {
 	s.History.TypeChanged(ctx, c)
 	s.Alarms.Reload(c.Org)
-	if !c.Mapped && !c.Decoder {
+	if !c.Mapped && !c.Decoder && !c.Standard {
 		return // Latest and Twin remove the remains of a deleted mapping in their next pass
 	}
 	s.Latest.TypeChanged(ctx)

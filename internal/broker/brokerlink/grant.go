@@ -106,6 +106,9 @@ func (d *grantDecoder) decode(ctx context.Context, conn *rpc.Conn, v verdict) (_
 	if v.Grant == nil || slices.ContainsFunc(v.Grant.Rules, unknownAction) {
 		return Admission{}, errGrant
 	}
+	if v.Grant.Standard != nil && slices.ContainsFunc(v.Grant.Standard.Rules, unknownAction) {
+		return Admission{}, errGrant
+	}
 	if v.Grant.Common, err = d.common(ctx, conn, v.Common); err != nil {
 		return Admission{}, err
 	}

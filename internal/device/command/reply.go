@@ -74,12 +74,12 @@ func (s *Service) recognise(ctx context.Context, m *engine.Message) (match mappi
 	// A template must not exempt the users of a home from that home's checks.
 	ctx = iam.ForOrg(ctx, m.Org)
 	err = s.cfg.DB.View(ctx, func(tx *store.Tx) error {
-		org, err := records.ReadOrg(ctx, tx, m.Org)
-		if err != nil {
+		isReply, err = records.ActsAsUser(ctx, tx, m.From)
+		if err != nil || !isReply || kind != auth.User {
 			return err
 		}
-		isUser, err := records.ActsAsUser(ctx, tx, m.From)
-		isReply = isUser && org.Profile == records.ProfilePlain
+		user, err := records.ReadUser(ctx, tx, m.Org, m.From.ID)
+		isReply = user.Role == ""
 		return err
 	})
 	return match, isReply, err

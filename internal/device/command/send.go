@@ -189,7 +189,7 @@ func (s *Service) draft(ctx context.Context, reach devices.Reach, org auth.OrgID
 		case job:
 			c.CanReply = true
 		default:
-			hasReplies := table.IsWatson() || len(table.Of(d.Type).Replies) > 0
+			hasReplies := table.UsesStandard(d.Type) || len(table.Of(d.Type).Replies) > 0
 			c.CanReply, c.idField = hasReplies && !definition.NoReply, declarations[d.Type].IDField
 		}
 		c.recipients, c.ways = recipients[c.Device], topicProbes(table, d, c)

@@ -35,8 +35,8 @@ func checkRoute(table *mapping.Table, d records.Device, r Request, declared Defi
 
 // addressOf returns the address of a command, or errs.Conflict if the device has no topic for it.
 func addressOf(table *mapping.Table, d records.Device, name, format string) (address, error) {
-	if table.IsWatson() {
-		return watsonAddress(d, name, format)
+	if table.UsesStandard(d.Type) {
+		return standardAddress(d, name, format)
 	}
 	m := table.Of(d.Type)
 	if m == nil || len(m.Commands) == 0 {
@@ -56,7 +56,7 @@ func addressOf(table *mapping.Table, d records.Device, name, format string) (add
 	return address{topic: all[0].Name, reply: table.ReplyTopic(d.Type, inTopics, name), deviceLevels: all[0].DeviceLevels, others: all[1:]}, nil
 }
 
-func watsonAddress(d records.Device, name, format string) (address, error) {
+func standardAddress(d records.Device, name, format string) (address, error) {
 	base := "iot-2/type/" + d.Type + "/id/" + d.ID + "/cmd/" + name
 	to, err := topic.ParseName(base + "/fmt/" + format)
 	if err != nil {
@@ -68,7 +68,7 @@ func watsonAddress(d records.Device, name, format string) (address, error) {
 
 // matchReply returns the type, device and command that the topic of a reply names. The command may be empty.
 func matchReply(table *mapping.Table, name topic.Name) (mapping.Match, bool) {
-	if !table.IsWatson() {
+	if !table.IsStandard(name) {
 		return table.Reply(name)
 	}
 	l := strings.Split(name.String(), "/") // iot-2/type/TYPE/id/DEVICE/cmd/COMMAND/reply

@@ -27,9 +27,9 @@ func Recipients(db store.DB) func(context.Context, Device) ([]Recipient, error) 
 	}
 }
 
-// ReadRecipients returns a device's own credential and its gateway. In a plain organisation it adds
-// the MQTT user with the device's name and, unless its type confines it, the user whose messages
-// registered it. A device that is disabled or deleted has none.
+// ReadRecipients returns a device's own credential and its gateway. If its type has a mapping, it adds
+// the MQTT user with the device's name and, unless its type confines it, the user that has last
+// published for it. A device that is disabled or deleted has none.
 func ReadRecipients(ctx context.Context, tx *store.Tx, d Device) ([]Recipient, error) {
 	device, err := records.ReadDevice(ctx, tx, d.Org, d.Type, d.ID)
 	if errs.CodeOf(err) == errs.NotFound || device.Disabled {
@@ -61,10 +61,10 @@ func RecipientsOf(ctx context.Context, tx *store.Tx, devices []records.Device) (
 	return all, nil
 }
 
-// userRecipients says which MQTT users receive for a device: the one with its name, and the one that registered it.
+// userRecipients says which MQTT users receive for a device: the one with its name, and the one that speaks for it.
 type userRecipients struct {
-	namesake, maker bool
-	loginService    string // whose clients stand in for the users of their names; "": none
+	namesake, shared bool
+	loginService     string // whose clients stand in for the users of their names; "": none
 }
 
 func readUserRecipients(ctx context.Context, tx *store.Tx, orgID auth.OrgID, typeID string) (userRecipients, error) {
@@ -72,12 +72,8 @@ func readUserRecipients(ctx context.Context, tx *store.Tx, orgID auth.OrgID, typ
 	if err != nil || typ.Mapping == nil || typ.Mapping.Shared() {
 		return userRecipients{}, err
 	}
-	org, err := records.ReadOrg(ctx, tx, orgID)
-	if err != nil || org.Profile != records.ProfilePlain {
-		return userRecipients{}, err
-	}
 	service, err := records.LoginServiceName(ctx, tx, orgID)
-	return userRecipients{namesake: true, maker: !typ.Mapping.Confine, loginService: service}, err
+	return userRecipients{namesake: true, shared: !typ.Mapping.Confine, loginService: service}, err
 }
 
 func recipientsWith(d records.Device, users userRecipients) []Recipient {
@@ -97,10 +93,11 @@ func recipientsWith(d records.Device, users userRecipients) []Recipient {
 	if users.namesake {
 		addUser(d.ID, false)
 	}
-	maker := d.Maker.UserName()
-	madeByUser := d.Maker.Kind == auth.User || d.Maker == records.External(d.Org, users.loginService, maker)
-	if users.maker && madeByUser && maker != d.ID {
-		addUser(maker, true)
+	client, _ := d.Through()
+	name := client.UserName()
+	isUser := client.Kind == auth.User || client == records.External(d.Org, users.loginService, name)
+	if users.shared && isUser && name != d.ID {
+		addUser(name, true)
 	}
 	return all
 }

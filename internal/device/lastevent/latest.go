@@ -133,7 +133,7 @@ func (f *feed) deliver(m *engine.Message) {
 		return
 	}
 	e := arrived{name: match.EventName(), format: match.Format, payload: m.Payload, at: f.now()}
-	if !topics.IsWatson() {
+	if !match.IsStandard() {
 		e.format = formatOf(m.Payload)
 	}
 	f.keep(records.DeviceName{Type: match.Type, ID: match.Device}, e)
@@ -313,7 +313,7 @@ func (s *Service) writeFeed(ctx context.Context, org auth.OrgID, f *feed) error 
 	if len(all) == 0 {
 		return nil
 	}
-	if s.AwaitDevices != nil && !f.topics.Load().IsWatson() {
+	if s.AwaitDevices != nil && len(f.topics.Load().Mapped()) > 0 {
 		s.AwaitDevices(ctx, org)
 	}
 	sealer, err := s.Ring.Sealer(ctx, org)

@@ -49,8 +49,8 @@ func (s *Service) nobody(ctx context.Context) error {
 // disconnectOrg marks the clients of one organisation as disconnected, except for those in noted. It returns the devices that stay online.
 func (s *Service) disconnectOrg(ctx context.Context, org auth.OrgID, noted map[key]bool) ([]connectionlessDevice, error) {
 	types, err := store.Read(ctx, s.DB, func(tx *store.Tx) (records.TypeMappings, error) {
-		all, err := records.ReadMappings(ctx, tx, org)
-		return all[org], err
+		all, err := records.ReadTableSpecs(ctx, tx, org)
+		return all[org].Types, err
 	})
 	if err != nil {
 		return nil, err

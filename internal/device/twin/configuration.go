@@ -96,5 +96,5 @@ func (c *configuration) suitsLeaders(partitions int) bool {
 	for _, m := range c.models {
 		size += m.size
 	}
-	return c.topics.IsWatson() && len(c.topics.Decoders()) == 0 && !composes(c.models) && size <= maxOrgMemory/partitions
+	return c.topics.OnlyStandard() && len(c.topics.Decoders()) == 0 && !composes(c.models) && size <= maxOrgMemory/partitions
 }

@@ -127,12 +127,12 @@ func (f *feed) use(ctx context.Context, c *configuration) (struct{}, error) {
 func (f *feed) subscribe(ctx context.Context, models map[string]*model, topics *mapping.Table) error {
 	var filters []string
 	for typ := range models {
-		switch {
-		case isThing(typ): // things follow the states of their parts
-		case topics.IsWatson():
+		if isThing(typ) {
+			continue // things follow the states of their parts
+		}
+		filters = append(filters, topics.MappedEventFilters(typ)...)
+		if topics.Standard().HasType(typ) {
 			filters = append(filters, "iot-2/type/"+typ+"/id/+/evt/+/fmt/json")
-		default:
-			filters = append(filters, topics.EventFilters(typ)...)
 		}
 	}
 	if err := f.consumer.SetFilters(ctx, filters); err != nil {

@@ -42,6 +42,9 @@ func (s *Service) follow(a *agent) {
 		}
 		known, err := s.stored(a.life, a.device)
 		if err == nil {
+			state, err = s.withTopicProblem(a, known.state, state)
+		}
+		if err == nil {
 			err = s.syncVersion(a, state, known)
 		}
 		if debt := max(time.Until(paidUp), 0); debt > storeBurst*storeEvery {

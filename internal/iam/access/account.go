@@ -26,7 +26,7 @@ import (
 // applications or users with the state of its organisation. It is immutable.
 type Account struct {
 	Principal auth.Principal
-	Profile   string
+	Settings  records.TopicSettings // of its organisation
 	UID       string
 	Disabled  bool // it or its organisation
 	token     HeldToken
@@ -44,7 +44,7 @@ type Account struct {
 	Until     time.Time           // when that ends; zero: never
 	given     rbac.Rights         // the rights of an API key before its owner's limit them
 
-	topics     *mapping.Table // of a plain or home organisation
+	topics     *mapping.Table // nil unless its organisation has topics of its own
 	ownDevices []string       // of a user: "type:id" of each mapped device with its name
 	ofDevices  bool           // of a user: see profile.Identity
 
@@ -100,7 +100,7 @@ func (r *Guard) Account(ctx context.Context, p auth.Principal, accept func(*Acco
 func (r *Guard) complete(ctx context.Context, tx *store.Tx, a *Account, topics *mapping.Table, topicsGeneration uint64) (err error) {
 	p := a.Principal
 	a.topics = topics
-	if topics == nil && a.Profile != records.ProfileIoT2 {
+	if topics == nil && a.Settings.OwnTopics {
 		a.topics, err = r.readTopics(ctx, tx, p.Org, topicsGeneration)
 		if err != nil {
 			return err
@@ -156,15 +156,20 @@ func (r *Guard) readHolder(ctx context.Context, tx *store.Tx, a *Account) error 
 func (a *Account) IsNarrowed() bool { return a.lapse == "" && !RightsIn(a.Parts).Covers(a.given) }
 
 const (
+	settingColumns = `o.watson, o.own_topics, o.hemtjanst`
+
 	deviceAccount = `SELECT ` + deviceRows + ` AND d.id = $3`
-	deviceRows    = `d.uid, d.class, d.disabled OR o.disabled, o.profile, d.token_hash, d.scram, d.token_version, d.token_until, d.old_hash, d.old_scram, d.old_until, '', o.rules, '', FALSE, FALSE, FALSE, d.registers,
+	deviceRows    = `d.uid, d.class, d.disabled OR o.disabled, ` + settingColumns + `,
+		d.token_hash, d.scram, d.token_version, d.token_until, d.old_hash, d.old_scram, d.old_until, '', o.rules, '', FALSE, FALSE, FALSE, d.registers,
 		o.any_client, FALSE, 0
 		FROM device d JOIN org o ON o.id = d.org WHERE d.org = $1 AND d.type = $2`
-	applicationAccount = `SELECT a.uid, '', a.disabled OR o.disabled, o.profile, a.token_hash, a.scram, a.token_version, a.token_until, a.old_hash, a.old_scram, a.old_until, '', '', '', FALSE, FALSE, FALSE, FALSE,
+	applicationAccount = `SELECT a.uid, '', a.disabled OR o.disabled, ` + settingColumns + `,
+		a.token_hash, a.scram, a.token_version, a.token_until, a.old_hash, a.old_scram, a.old_until, '', '', '', FALSE, FALSE, FALSE, FALSE,
 		FALSE, FALSE, a.queue_full
 		FROM application a JOIN org o ON o.id = a.org WHERE a.org = $1 AND a.key = $2`
 	userAccount = `SELECT ` + userRows + ` AND u.name = $2`
-	userRows    = `u.uid, '', u.disabled OR o.disabled, o.profile, u.token_hash, u.scram, u.token_version, u.token_until, u.old_hash, u.old_scram, u.old_until, u.rules, o.rules,
+	userRows    = `u.uid, '', u.disabled OR o.disabled, ` + settingColumns + `,
+		u.token_hash, u.scram, u.token_version, u.token_until, u.old_hash, u.old_scram, u.old_until, u.rules, o.rules,
 		u.role, o.home_anonymous, o.home_prefix, o.home_v0, FALSE, o.any_client, u.require_certificate, u.queue_full
 		FROM mqtt_user u JOIN org o ON o.id = u.org WHERE u.org = $1`
 )
@@ -191,7 +196,8 @@ func scanAccount(row store.Scanner, p auth.Principal) (*Account, error) {
 	a := &Account{Principal: p, Presented: new(atomic.Pointer[HeldCertificate])}
 	var class, rules, patterns string
 	var until, oldUntil int64
-	err := row.Scan(&a.UID, &class, &a.Disabled, &a.Profile, &a.token.Hash, &a.token.Scram, &a.token.version, &until,
+	err := row.Scan(&a.UID, &class, &a.Disabled, &a.Settings.Watson, &a.Settings.OwnTopics, &a.Settings.Hemtjanst,
+		&a.token.Hash, &a.token.Scram, &a.token.version, &until,
 		&a.before.Hash, &a.before.Scram, &oldUntil, &rules, &patterns,
 		&a.role, &a.Home.Anonymous, &a.Home.Prefix, &a.Home.V0, &a.registers, &a.AnyClient, &a.RequireCertificate, &a.queueFull)
 	switch {
@@ -239,7 +245,7 @@ func StoredRules(s string) ([]auth.Rule, error) {
 // Lockable returns what a lock may be of, where a is let in as ref.
 func (a *Account) Lockable(ref auth.Ref) Lockable {
 	x := LockedRef(ref)
-	x.Makers = a.makers
+	x.Makers, x.Devices = a.makers, a.ownDevices
 	if a.OfLoginService {
 		x.User = a.Principal.UserName()
 	}

@@ -48,6 +48,8 @@ type Belonging struct {
 	// Uses are the permissions that affect what it does. Needs are the permissions without which it cannot work at all.
 	Uses, Needs rbac.Set
 	NeedsAll    bool // it needs them for all devices
+	// Groups are those to which its own reach is limited, if it is.
+	Groups []string
 
 	Handler *Handler
 }

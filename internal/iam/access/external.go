@@ -14,13 +14,15 @@ import (
 
 // externalAccount reads the account of an unregistered client. The account has no row of its own, and exists for
 // as long as its issuer accepts such clients.
-const externalAccount = `SELECT i.uid, '', i.disabled OR o.disabled, o.profile, NULL, NULL, 0, 0, NULL, NULL, 0, i.rules, '',
+const externalAccount = `SELECT i.uid, '', i.disabled OR o.disabled, ` + settingColumns + `,
+	NULL, NULL, 0, 0, NULL, NULL, 0, i.rules, '',
 	'', FALSE, FALSE, FALSE, FALSE, o.any_client, FALSE, 0
 	FROM issuer i JOIN org o ON o.id = i.org WHERE i.org = $1 AND i.name = $2 AND i.unregistered`
 
 // loginAccount is the same for a client of a login service. While an MQTT user has its name, a client that has logged in is disabled,
 // which keeps its sessions. Any other ceases to exist, as does one that was adopted.
-const loginAccount = `SELECT s.uid, '', s.disabled OR o.disabled OR u.name IS NOT NULL, o.profile, NULL, NULL, 0, 0, NULL, NULL, 0, '', o.rules,
+const loginAccount = `SELECT s.uid, '', s.disabled OR o.disabled OR u.name IS NOT NULL, ` + settingColumns + `,
+	NULL, NULL, 0, 0, NULL, NULL, 0, '', o.rules,
 	'', FALSE, FALSE, FALSE, FALSE, o.any_client, FALSE, 0
 	FROM login_service s JOIN org o ON o.id = s.org LEFT JOIN mqtt_user u ON u.org = $1 AND u.name = $3
 	WHERE s.org = $1 AND s.name = $2 AND (u.name IS NULL OR EXISTS (SELECT 1 FROM login_client WHERE org = $1 AND name = $3))`
@@ -52,7 +54,7 @@ func readExternalDevices(ctx context.Context, tx *store.Tx, a *Account) error {
 // disableWithDevice disables the account of an unregistered client if a mapped device with
 // its subject as ID is disabled. The client gains nothing from that device.
 func disableWithDevice(ctx context.Context, tx *store.Tx, a *Account) error {
-	if !a.topics.HasDevices() {
+	if len(a.topics.Mapped()) == 0 {
 		return nil
 	}
 	_, subject, _ := strings.Cut(a.Principal.ID, ":")

@@ -3,10 +3,12 @@
 package access
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/refusals"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/eventschema"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/storage/resource"
@@ -21,6 +23,7 @@ type Guard struct {
 	members memberCache
 	locks   iam.OrgCache[lockSet]
 	topics  iam.OrgCache[mapping.Table]
+	barred  iam.OrgCache[auth.Barred]
 
 	schemas iam.OrgCache[eventschema.Spec]
 
@@ -43,6 +46,10 @@ func (r *Guard) forget(e iam.Effect) {
 	if e.Types { // first, because accounts are made from them
 		r.topics.Clear()
 		r.schemas.Clear()
+	}
+	wholeOrg := func(p auth.Principal) bool { return p.Kind == auth.AnyKind }
+	if e.Everyone || e.Locks || slices.ContainsFunc(e.Affected, wholeOrg) || slices.ContainsFunc(e.Renew, wholeOrg) {
+		r.barred.Clear()
 	}
 	if e.Everyone {
 		r.known.clear()

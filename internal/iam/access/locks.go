@@ -20,6 +20,7 @@ type Lockable struct {
 	Principal auth.Principal
 	Makers    []auth.Principal // of an API key: who stands behind it
 	User      string           // of a login service's client: the MQTT user whose locks apply too
+	Devices   []string         // of an MQTT user: the devices, as TYPE:ID, whose own credential it is
 	Client    string
 	Address   netip.Addr // invalid: not known
 	Anywhere  bool       // it is not asked where it is
@@ -104,6 +105,10 @@ func (s *lockSet) Find(x Lockable, now time.Time) *records.Lock {
 	if k := x.Principal.Kind; k == auth.Device || k == auth.Gateway {
 		typ, _ := x.Principal.TypeAndID()
 		keys = append(keys, records.LockType+" "+typ)
+	}
+	for _, device := range x.Devices {
+		typ, _, _ := strings.Cut(device, ":")
+		keys = append(keys, records.LockPrincipal+" device:"+device, records.LockType+" "+typ)
 	}
 	if x.User != "" {
 		keys = append(keys, records.LockPrincipal+" user:"+x.User)

@@ -46,7 +46,7 @@ func (r *Guard) readTopics(ctx context.Context, tx *store.Tx, org auth.OrgID, ge
 // readOwnDevices completes the account of an MQTT user with the mapped devices that have the user's name. The
 // user is the credential of those devices, so it is confined and disabled together with them.
 func readOwnDevices(ctx context.Context, tx *store.Tx, a *Account) error {
-	if a.Profile != records.ProfilePlain || !a.topics.HasDevices() {
+	if a.role != "" || len(a.topics.Mapped()) == 0 {
 		return nil
 	}
 	name := a.Principal.UserName()

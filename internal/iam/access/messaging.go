@@ -67,21 +67,13 @@ func (r *Guard) TopicGrant(ctx context.Context, a iam.Actor, org auth.OrgID) (*a
 	if err != nil {
 		return nil, err
 	}
-	if o.Profile != profile.IoT2 {
-		// Free topics belong to no group, and carry commands as well as events.
-		for _, p := range []rbac.Permission{rbac.EventReceive, rbac.CommandReceive} {
-			if err := r.May(ctx, a, org, p, rbac.WholeOrg); err != nil {
-				return nil, err
-			}
-		}
-	}
 	if err := r.AddTopics(ctx, &account); err != nil {
 		return nil, err
 	}
 	account.Home = o.Home
 	id := account.Identity(auth.Ref{Principal: account.Principal, Client: account.UsualClient()})
 	id.Reused = reused
-	return profile.Grant(o.Profile, id)
+	return profile.Grant(o.TopicSettings, id)
 }
 
 // clientPermissions returns the permissions needed to see, and to disconnect, a kind of client. They are the

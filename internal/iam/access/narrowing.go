@@ -97,7 +97,7 @@ func (w *RightsWatch) readRights(ctx context.Context, tx *store.Tx) ([]rbac.Held
 			}
 			known[holder] = standing.Rights
 		}
-		all[i] = known[holder].Within(rbac.Rights{Set: uses})
+		all[i] = known[holder].Within(rbac.Rights{Set: uses, Limited: len(b.Groups) > 0, Groups: b.Groups})
 	}
 	return all, nil
 }
@@ -132,7 +132,7 @@ func (w *RightsWatch) Warn(ctx context.Context, tx *store.Tx, a iam.Actor, h rba
 		return err
 	}
 	if lost == 0 {
-		iam.Warn(ctx, tx, "this narrows: %s; they lose access to some devices", names)
+		iam.Warn(ctx, tx, "this narrows: %s; they lose access to some devices, which stops a route, an automation or a link", names)
 		return nil
 	}
 	iam.Warn(ctx, tx, "this narrows: %s; they lose: %s", names, lost)

@@ -5,7 +5,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/nameset"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -51,7 +50,7 @@ func (r *Guard) Receivable(ctx context.Context, a iam.Actor, org auth.OrgID) (De
 		return DeviceSet{}, err
 	}
 	set := DeviceSet{all: !h.Limited, reused: reused, names: names}
-	if o.Profile == profile.IoT2 {
+	if !o.OwnTopics {
 		return set, nil
 	}
 	// Topics without a device belong to no group, and carry commands as well as events.
@@ -94,7 +93,7 @@ func (r *Guard) AllowedForAll(ctx context.Context, a iam.Actor, org auth.OrgID) 
 // free topics also needs the permission to receive commands.
 func allowedForAll(h rbac.Holder, o records.Org) rbac.Set {
 	set := rbac.AllowForAll(h)
-	if o.Profile != profile.IoT2 && !set.Has(rbac.CommandReceive) {
+	if o.OwnTopics && !set.Has(rbac.CommandReceive) {
 		return set.Without(rbac.EventReceive)
 	}
 	return set

@@ -162,13 +162,12 @@ func (x *ClientAuthority) check() error {
 	return bad.Err()
 }
 
-// checkProfile checks x against the profile of its organisation.
-func (x *ClientAuthority) checkProfile(ctx context.Context, tx *store.Tx) error {
-	o, err := records.ReadOrg(ctx, tx, x.Org)
-	if err == nil && x.RegisterUsers && o.Profile != records.ProfilePlain {
-		return errs.E(errs.Invalid, "only an authority of a plain organisation can register users; name a device type instead")
+// useOwnTopics turns on the organisation's own topics, as a part of e, if x registers MQTT users.
+func (x *ClientAuthority) useOwnTopics(ctx context.Context, tx *store.Tx, e *iam.Effect) error {
+	if _, err := records.ReadOrg(ctx, tx, x.Org); err != nil || !x.RegisterUsers {
+		return err
 	}
-	return err
+	return records.UseOwnTopics(ctx, tx, e)
 }
 
 func (x *ClientAuthority) detail() map[string]any {
@@ -206,7 +205,7 @@ func (r *Service) CreateAuthority(ctx context.Context, a iam.Actor, x ClientAuth
 	r.outside.Store(true) // before anybody can come with one of its certificates
 	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		e := iam.Effect{Org: x.Org, Action: "authority.create", Target: x.ID, Authorities: true}
-		if err := x.checkProfile(ctx, tx); err != nil {
+		if err := x.useOwnTopics(ctx, tx, &e); err != nil {
 			return e, err
 		}
 		if err := iam.CheckRoom(ctx, tx, x.Org, "client_authority", maxAuthorities); err != nil {
@@ -214,6 +213,9 @@ func (r *Service) CreateAuthority(ctx context.Context, a iam.Actor, x ClientAuth
 		}
 		others, err := readAuthorities(ctx, tx, x.Org)
 		if err != nil {
+			return e, err
+		}
+		if err := takeKeptList(ctx, tx, &x); err != nil {
 			return e, err
 		}
 		x.mergeLists(others)
@@ -343,10 +345,7 @@ func (r *Service) UpdateAuthority(ctx context.Context, a iam.Actor, org auth.Org
 				return err
 			}
 		}
-		if err := x.check(); err != nil {
-			return err
-		}
-		return x.checkProfile(ctx, tx)
+		return x.check()
 	})
 }
 
@@ -377,6 +376,9 @@ func (r *Service) changeAuthority(ctx context.Context, a iam.Actor, org auth.Org
 			return e, fmt.Errorf("encode types: %w", err)
 		}
 		e.Detail = x.detail()
+		if err := x.useOwnTopics(ctx, tx, &e); err != nil {
+			return e, err
+		}
 		const q = `UPDATE client_authority SET name = $3, proved_at = $4, active = $5, unchecked = $6, types = $7, most = $8,
 			name_source = $9, register_users = $10, revoked = $11 WHERE org = $1 AND id = $2`
 		res, err := tx.ExecContext(ctx, q, org, id, x.Name, store.MicrosOrZero(x.Proved), x.Active, x.Unchecked, string(types), x.Most,
@@ -418,6 +420,9 @@ func (r *Service) DeleteAuthority(ctx context.Context, a iam.Actor, org auth.Org
 		}
 		e.Detail = x.detail()
 		if err := shareList(ctx, tx, &x); err != nil {
+			return e, err
+		}
+		if err := keepList(ctx, tx, &x); err != nil {
 			return e, err
 		}
 		if _, err := tx.ExecContext(ctx, `DELETE FROM client_authority WHERE org = $1 AND id = $2`, org, id); err != nil {

@@ -71,6 +71,22 @@ func TestOnlyANewerUploadedListAdmitsAgain(t *testing.T) {
 	p.admits(stolen, false)
 }
 
+func TestListOutlastsItsAuthority(t *testing.T) {
+	t.Parallel()
+	p := newPlant(t)
+	f := iamtest.NewFactory(t, p.World)
+	x, stolen, sound := f.AddTo(p.org, authorities.ClientAuthority{}), f.Named("d:t:d"), f.Named("d:t:d")
+	present, older := listOf(f, 5, time.Hour, stolen), listOf(f, 4, 2*time.Hour)
+	require.OK(t, p.updating(x, authorities.AuthorityChange{RevocationList: &present})(t.Context()))
+	for range 2 {
+		require.OK(t, p.deleting(x)(t.Context()))
+		x = f.AddTo(p.org, authorities.ClientAuthority{})
+		p.admits(stolen, false)
+		p.admits(sound, true)
+		iamtest.WantCode(t, p.updating(x, authorities.AuthorityChange{RevocationList: &older})(t.Context()), errs.Conflict)
+	}
+}
+
 func TestOlderFetchedListIsIgnored(t *testing.T) {
 	t.Parallel()
 	p := newPlant(t)

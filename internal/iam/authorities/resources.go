@@ -28,13 +28,16 @@ var Resources = []resource.Resource{{
 	},
 	Tables: resource.Tables{
 		Device: "client_certificate",
-		Org:    "client_authority client_authority_key client_list client_status",
+		Org:    "client_authority client_authority_key client_authority_past client_list client_status",
 	},
 	References: []resource.Reference{
 		{Column: "client_authority.types", Harmless: "its certificates may name every device of the organisation anyway"},
 	},
-	DeviceRows: []resource.DeviceRows{{Table: "client_authority", Note: "the subject is the authority's"}},
-	Export:     []resource.Part{{Name: "authorities", Path: "/authorities"}},
+	DeviceRows: []resource.DeviceRows{
+		{Table: "client_authority", Note: "the subject is the authority's"},
+		{Table: "client_authority_past", Note: "the subject is the authority's"},
+	},
+	Export: []resource.Part{{Name: "authorities", Path: "/authorities"}},
 	Import: []resource.Step{
 		// It must not admit anybody yet, because an export does not include its revocations.
 		{Part: "authorities", Phase: resource.Trust, Name: "{name}", Creates: true,

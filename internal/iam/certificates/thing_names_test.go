@@ -31,9 +31,9 @@ func TestThingNames(t *testing.T) {
 		}
 	}
 	w.NewDevice(t, records.Device{Org: "plant1", Type: "u", ID: "t:8"})
+	w.NewDevice(t, records.Device{Org: "watson", Type: "t", ID: macName})
 	for _, d := range []records.Device{
-		{Org: "watson", Type: "t", ID: macName},
-		{Org: "watson", Type: "t", ID: strings.Repeat("n", 37)},
+		{Org: "watson", Type: "t", ID: longest + "n"},
 		{Org: "plant1", Type: "t", ID: longest + "n"},
 		{Org: "plant1", Type: "u", ID: "t:7"},
 		{Org: "plant1", Type: "t", ID: "8"},

@@ -151,7 +151,11 @@ func (r *Service) Rotate(ctx context.Context, a iam.Actor, p auth.Principal, x R
 		return err
 	}
 	if p.Kind == auth.Device || p.Kind == auth.Gateway {
+		noUsers := r.access.May(ctx, a, p.Org, rbac.UserWrite, rbac.WholeOrg)
 		err = devices.Issue(ctx, r.devices, a, p.Org, records.SplitName(p.ID), "device.rotate", "", func(tx *store.Tx, d records.Device, e *iam.Effect) error {
+			if err := r.rotateClient(ctx, tx, d, x, f.Token, noUsers, e); err != nil {
+				return err
+			}
 			return rotate(tx, d.Principal(), e)
 		})
 	} else {

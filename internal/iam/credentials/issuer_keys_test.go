@@ -14,7 +14,6 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/credentials"
 	"github.com/keepmq/keepmq/internal/iam/iamtest"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt/jwttest"
@@ -194,7 +193,6 @@ func TestSkippedKeysAreReported(t *testing.T) {
 func TestIssuerOptionsRefused(t *testing.T) {
 	w, p := iamtest.Plants(t), jwttest.New(t)
 	w.Core().FetchKeys = fetchKeys
-	iot := w.NewOrg(t, records.ProfileIoT2)
 	for want, change := range map[string]func(*credentials.Issuer){
 		"must be a URL like https": func(i *credentials.Issuer) { i.JWKSURL = strings.Replace(i.JWKSURL, "https", "http", 1) },
 		"not both":                 func(i *credentials.Issuer) { i.Discover = true },
@@ -204,7 +202,6 @@ func TestIssuerOptionsRefused(t *testing.T) {
 		"iss must be exactly that": func(i *credentials.Issuer) { i.JWKSURL, i.Discover, i.Issuer = "", true, p.URL+"/" },
 		"need rules":               func(i *credentials.Issuer) { i.Unregistered = true },
 		"an empty name":            func(i *credentials.Issuer) { i.PublishClaims = []string{""} },
-		`the profile "plain"`:      func(i *credentials.Issuer) { i.Org, i.PublishClaims = iot, []string{"pub"} },
 	} {
 		i := credentials.Issuer{Org: "plant1", Name: "idp", Issuer: p.URL, Audience: "a"}
 		i.JWKSURL, i.CA = p.URL+"/keys", p.CA()

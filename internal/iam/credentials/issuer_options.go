@@ -130,11 +130,10 @@ func (o *IssuerOptions) roots() (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// checkProfile refuses options about topics where the profile fixes the topics.
-func (o *IssuerOptions) checkProfile(org records.Org) error {
-	aboutTopics := o.Unregistered || len(o.Rules)+len(o.PublishClaims)+len(o.SubscribeClaims) > 0
-	if aboutTopics && org.Profile != records.ProfilePlain {
-		return errs.E(errs.Invalid, "unregistered clients, rules and topic claims need an organisation with the profile %q", records.ProfilePlain)
+// useOwnTopics turns on the organisation's own topics, as a part of e, if the options speak of them.
+func (o *IssuerOptions) useOwnTopics(ctx context.Context, tx *store.Tx, e *iam.Effect) error {
+	if o.Unregistered || len(o.Rules)+len(o.PublishClaims)+len(o.SubscribeClaims) > 0 {
+		return records.UseOwnTopics(ctx, tx, e)
 	}
 	return nil
 }

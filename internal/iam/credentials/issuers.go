@@ -133,7 +133,11 @@ func (r *Service) CreateIssuer(ctx context.Context, a iam.Actor, i Issuer) (Issu
 	i.Version, i.Created = 1, r.core.Now()
 	i.Changed = i.Created
 	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
-		return iam.Effect{Org: i.Org, Action: "issuer.create", Target: i.Name, Detail: i.detail(), Issuers: true}, insertIssuer(ctx, tx, &i)
+		e := iam.Effect{Org: i.Org, Action: "issuer.create", Target: i.Name, Detail: i.detail(), Issuers: true}
+		if err := i.useOwnTopics(ctx, tx, &e); err != nil {
+			return e, err
+		}
+		return e, insertIssuer(ctx, tx, &i)
 	})
 	if err != nil {
 		return Issuer{}, err
@@ -146,11 +150,7 @@ func (r *Service) CreateIssuer(ctx context.Context, a iam.Actor, i Issuer) (Issu
 }
 
 func insertIssuer(ctx context.Context, tx *store.Tx, i *Issuer) error {
-	org, err := records.ReadOrg(ctx, tx, i.Org)
-	if err != nil {
-		return err
-	}
-	if err := i.checkProfile(org); err != nil {
+	if _, err := records.ReadOrg(ctx, tx, i.Org); err != nil {
 		return err
 	}
 	service, err := records.LoginServiceName(ctx, tx, i.Org)
@@ -284,6 +284,9 @@ func (r *Service) UpdateIssuer(ctx context.Context, a iam.Actor, to Issuer, edit
 		i.Changed = r.core.Now()
 		e = iam.Effect{Org: i.Org, Action: "issuer.update", Target: i.Name, Detail: i.detail(), Issuers: true, Affected: clientsOf(i.Org, i.Name)}
 		e.Detail[access.Readdressed] = fetches || len(to.Keys.IDs()) > 0
+		if err := i.useOwnTopics(ctx, tx, &e); err != nil {
+			return e, err
+		}
 		return e, updateIssuer(ctx, tx, &i)
 	})
 	if err != nil {
@@ -311,13 +314,6 @@ func clientsOf(org auth.OrgID, issuer string) []auth.Principal {
 }
 
 func updateIssuer(ctx context.Context, tx *store.Tx, i *Issuer) error {
-	org, err := records.ReadOrg(ctx, tx, i.Org)
-	if err != nil {
-		return err
-	}
-	if err := i.checkProfile(org); err != nil {
-		return err
-	}
 	algorithms, keys, err := i.encoded()
 	if err != nil {
 		return err

@@ -90,9 +90,6 @@ func keepsToOwnTopics(ctx context.Context, tx *store.Tx, d records.Device) (bool
 	if err != nil {
 		return false, err
 	}
-	if o.Profile == records.ProfileIoT2 {
-		return true, nil
-	}
 	topics, err := records.ReadTopics(ctx, tx, d.Org)
 	if err != nil {
 		return false, err

@@ -243,7 +243,10 @@ func (r *Service) change(ctx context.Context, a iam.Actor, reach Reach, name rec
 // SetDeviceDisabled locks a device out or lets it in again. It keeps its token
 // and its certificates, which are refused as long as it is disabled.
 func (r *Service) SetDeviceDisabled(ctx context.Context, a iam.Actor, org auth.OrgID, typ, id string, disabled bool) error {
-	return Change(ctx, r, a, rbac.DeviceWrite, org, typ, id, iam.EnableAction("device", disabled), func(tx *store.Tx, _ records.Device, _ *iam.Effect) error {
+	return Change(ctx, r, a, rbac.DeviceWrite, org, typ, id, iam.EnableAction("device", disabled), func(tx *store.Tx, d records.Device, e *iam.Effect) error {
+		if err := affectSharedClients(ctx, tx, d, e); err != nil {
+			return err
+		}
 		const q = `UPDATE device SET disabled = $4 WHERE org = $1 AND type = $2 AND id = $3`
 		_, err := tx.ExecContext(ctx, q, org, typ, id, disabled)
 		return errs.While("update device", err)
@@ -335,11 +338,18 @@ func (r *Service) deleteRevoked(ctx context.Context, a iam.Actor, org auth.OrgID
 		if err := records.DropUses(ctx, tx, d.Principal()); err != nil {
 			return err
 		}
-		if _, err := r.addTombstone(ctx, tx, org, d.Principal().ID); err != nil {
+		if err := endClients(ctx, tx, d, e); err != nil {
+			return err
+		}
+		t, err := r.addTombstone(ctx, tx, org, d.Principal().ID)
+		if err != nil {
+			return err
+		}
+		if err := r.changeTombstone(ctx, tx, org, t, `UPDATE device_tombstone SET kept_out = TRUE`+whereTombstone); err != nil {
 			return err
 		}
 		const q = `DELETE FROM device WHERE org = $1 AND type = $2 AND id = $3`
-		_, err := tx.ExecContext(ctx, q, org, typ, id)
+		_, err = tx.ExecContext(ctx, q, org, typ, id)
 		return errs.While("delete device", err)
 	})
 }

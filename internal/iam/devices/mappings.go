@@ -2,7 +2,6 @@ package devices
 
 import (
 	"context"
-	"maps"
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -21,10 +20,12 @@ type TypeChange struct {
 	By   iam.Actor
 	Org  auth.OrgID
 	Type string
-	// Mapped says that it has a new mapping that may find other devices, and First that no other type had one before.
-	Mapped, First bool
+	// Mapped says that it has a new mapping that may find other devices.
+	Mapped bool
 	// Decoder says that its decoder was set or removed.
 	Decoder bool
+	// Standard says that the standard topics may be others, also if there is no Type.
+	Standard bool
 }
 
 // MayMap checks that the actor may set mappings. A mapping can copy the messages of any topic into a device's
@@ -60,25 +61,15 @@ func (r *Service) prepareMapping(ctx context.Context, a iam.Actor, org auth.OrgI
 
 // withMapping returns the organisation's table as it would be if a type had the mapping m.
 func withMapping(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, m *mapping.Mapping) (*mapping.Table, error) {
-	o, err := records.ReadOrg(ctx, tx, org)
+	spec, err := records.ReadTableSpec(ctx, tx, org)
 	if err != nil {
 		return nil, err
 	}
-	if o.Profile == records.ProfileIoT2 {
-		return nil, errs.E(errs.Invalid, "organisation %q has the fixed topics of the profile iot-2; "+
-			"for topics of your own, make one with: keepmq org create NAME --profile plain", o.Name)
-	}
-	all, err := records.ReadMappings(ctx, tx, org)
-	if err != nil {
+	if err := passTopicsOn(spec.Types, typ, m); err != nil {
 		return nil, err
 	}
-	types := records.TypeMappings{}
-	maps.Copy(types, all[org])
-	if err := passTopicsOn(types, typ, m); err != nil {
-		return nil, err
-	}
-	types[typ] = m
-	table, err := mapping.NewTable(types)
+	spec.Types[typ], spec.OwnTopics = m, true
+	table, err := spec.Table()
 	if err != nil {
 		return nil, err
 	}
@@ -113,36 +104,33 @@ func checkTimeField(ctx context.Context, before, after *mapping.Mapping) error {
 }
 
 // noteMapping checks a type's new mapping against the other types, and adds it to an effect.
-// It reports whether this is the first mapping that somebody gives the organisation.
-func noteMapping(ctx context.Context, tx *store.Tx, e *iam.Effect, before, after *mapping.Mapping, noRules error) (first bool, err error) {
+func noteMapping(ctx context.Context, tx *store.Tx, e *iam.Effect, before, after *mapping.Mapping, noRules error) error {
 	if err := checkTimeField(ctx, before, after); err != nil {
-		return false, err
+		return err
 	}
 	table, err := withMapping(ctx, tx, e.Org, e.Target, after)
 	if errs.CodeOf(err) == errs.Conflict && table != nil {
 		err = checkAmongLasting(ctx, table, e.Target, noRules == nil)
 	}
 	if err != nil {
-		return false, err
+		return err
 	}
 	if err := checkDecoderStays(ctx, table, e.Target); err != nil {
-		return false, err
+		return err
 	}
 	confines := before != nil && before.Confine || after != nil && after.Confine
 	if confines && noRules != nil {
-		return false, noRules
+		return noRules
 	}
 	if err := noteSharing(ctx, tx, e, table, before); err != nil {
-		return false, err
+		return err
 	}
 	e.Detail["mapping"] = records.MappingText(after)
 	e.Affected = []auth.Principal{{Org: e.Org}} // the topics of one type can limit those of another
-	for _, typ := range table.Mapped() {
-		if typ != e.Target && !table.Of(typ).KeepsTopics() {
-			return false, nil
-		}
+	if after == nil {
+		return nil
 	}
-	return before == nil && after != nil, nil
+	return records.UseOwnTopics(ctx, tx, e)
 }
 
 // checkAmongLasting checks a type's mapping against the mappings that a configuration file is not about to replace.
@@ -172,7 +160,7 @@ func (r *Service) SetMapping(ctx context.Context, a iam.Actor, org auth.OrgID, i
 	}
 	ctx = iam.ForOrg(ctx, org)
 	var t records.DeviceType
-	var first, mapped bool
+	var mapped bool
 	err = r.core.Change(ctx, a, func(tx *store.Tx) (_ iam.Effect, err error) {
 		e := iam.Effect{Org: org, Action: "type.mapping", Target: id, Types: true}
 		t, err = records.ReadType(ctx, tx, org, id)
@@ -180,7 +168,7 @@ func (r *Service) SetMapping(ctx context.Context, a iam.Actor, org auth.OrgID, i
 			return e, err
 		}
 		e.Detail = map[string]any{"before": records.MappingText(t.Mapping)}
-		first, err = noteMapping(ctx, tx, &e, t.Mapping, m, noRules)
+		err = noteMapping(ctx, tx, &e, t.Mapping, m, noRules)
 		if err != nil {
 			return e, err
 		}
@@ -192,7 +180,7 @@ func (r *Service) SetMapping(ctx context.Context, a iam.Actor, org auth.OrgID, i
 	if err != nil {
 		return records.DeviceType{}, err
 	}
-	r.typeChanged(ctx, TypeChange{By: a, Org: org, Type: id, Mapped: mapped, First: first})
+	r.typeChanged(ctx, TypeChange{By: a, Org: org, Type: id, Mapped: mapped})
 	return t, nil
 }
 

@@ -14,10 +14,10 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// CheckNewID refuses an id that the organisation's profile does not allow, or that could be mistaken for the
+// CheckNewID refuses an id that could be mistaken for the
 // name of another client. Clients sign in as ID or as TYPE:ID, so no device's ID may be another's TYPE:ID.
 func CheckNewID(ctx context.Context, tx *store.Tx, d records.Device) error {
-	if err := checkIDForm(ctx, tx, d); err != nil {
+	if err := checkIDForm(d); err != nil {
 		return err
 	}
 	if err := checkNotShared(ctx, tx, d); err != nil {
@@ -38,20 +38,10 @@ func CheckNewID(ctx context.Context, tx *store.Tx, d records.Device) error {
 	return nil
 }
 
-// checkIDForm checks an id that is long or has colons.
-func checkIDForm(ctx context.Context, tx *store.Tx, d records.Device) error {
-	notWatson := auth.CheckName("device id", d.ID)
-	if notWatson == nil {
-		return nil
-	}
-	org, err := records.ReadOrg(ctx, tx, d.Org)
-	if err != nil {
-		return err
-	}
+// checkIDForm checks an id that has colons.
+func checkIDForm(d records.Device) error {
 	first, rest, hasColon := strings.Cut(d.ID, ":")
 	switch {
-	case org.Profile == records.ProfileIoT2:
-		return errs.E(errs.Invalid, "%s; a plain organisation allows %d characters and colons", errs.Message(notWatson), auth.MaxDeviceID)
 	case hasColon && d.Type == string(d.Org): // device:TYPE:ID would read as device:ORG:TYPE:ID
 		return errs.E(errs.Invalid, "device id cannot have colons if the type is named like the organisation's id; choose another type")
 	case slices.Contains([]string{"d", "g", "a", "A"}, first) && strings.HasPrefix(rest, string(d.Org)+":"):

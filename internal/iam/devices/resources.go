@@ -21,7 +21,7 @@ var Resources = []resource.Resource{{
 	Views:   "org/mappings/presets org/mappings/suggestions org/types/*/mapping org/types/*/decoder/failures",
 	Actions: "type.certificates type.create type.decoder type.delete type.describe type.mapping type.schema",
 	Decisions: []decision.Rule{
-		{Table: "device_type", Key: "id", Follow: "connection_policy mapping limits", Deleted: decision.Forget, Before: repeatForType},
+		{Table: "device_type", Key: "id", Follow: "connection_policy mapping limits own_topics_only", Deleted: decision.Forget, Before: repeatForType},
 	},
 	Tables: resource.Tables{Org: "device_type type_decoder"},
 	Export: []resource.Part{

@@ -22,7 +22,6 @@ func TestEveryWayToReuseAnIDSetsTheDeletedDeviceAside(t *testing.T) {
 	eventOf := func(id string) string { return "iot-2/type/t/id/" + id + "/evt/e/fmt/json" }
 	s.Core().Refusals.Note(refusal.Refusal{Org: org, Principal: "device:" + org + ":t:another", Action: "connect"})
 	for id, reuse := range map[string]func(records.Device) error{
-		"registered": func(d records.Device) error { return s.Verifier.Register(ctx, gateway.Ref(), eventOf(d.ID)) },
 		"enrolled": func(d records.Device) error {
 			_, err := s.Enrolment.Enrol(ctx, token, records.DeviceName{Type: d.Type, ID: d.ID}, iamtest.NewCSR(t), "192.0.2.9")
 			return err
@@ -38,6 +37,9 @@ func TestEveryWayToReuseAnIDSetsTheDeletedDeviceAside(t *testing.T) {
 		s.Core().Refusals.Note(refusal.Refusal{Org: org, Principal: gateway.Principal().String(), Action: "publish", Topic: eventOf(id)})
 		require.OK(t, s.Devices.DeleteDevice(ctx, s.Admin, s.IoT, "t", id))
 		_, token = s.NewBatch(t, enrolment.Batch{Org: s.IoT, Types: []string{"t"}, Names: "*", Most: 3})
+		if s.Verifier.Register(ctx, gateway.Ref(), eventOf(id)) == nil {
+			t.Errorf("%s: a gateway registers the deleted device again", id)
+		}
 		require.OK(t, reuse(d))
 		lineages, err := s.Devices.Lineages(ctx, s.IoT)
 		require.OK(t, err)

@@ -136,7 +136,7 @@ func (r *Service) SpeaksForAll(ctx context.Context, p auth.Principal, filters []
 	if err != nil {
 		return false, err
 	}
-	grant, err := profile.Grant(a.Profile, a.Identity(auth.Ref{Principal: p}))
+	grant, err := profile.Grant(a.Settings, a.Identity(auth.Ref{Principal: p}))
 	if err != nil {
 		return false, nil //nolint:nilerr // it may no longer connect
 	}

@@ -39,21 +39,26 @@ func (r *Service) CreateDeviceType(ctx context.Context, a iam.Actor, t records.D
 		}
 	}
 	t.Created = r.core.Now()
-	var first bool
+	var standard bool
 	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		e := iam.Effect{Org: t.Org, Action: "type.create", Target: t.ID, Types: true,
 			Detail: map[string]any{"class": t.Class, "certificate_hours": t.CertificateHours}}
-		err := InsertType(ctx, tx, t)
+		if err := checkOwnTopicsOnly(ctx, tx, t.Org, t.OwnTopicsOnly); err != nil {
+			return e, err
+		}
+		if err := InsertType(ctx, tx, t); err != nil {
+			return e, err
+		}
+		standard, err = noteStandardTopics(ctx, tx, &e)
 		if err != nil || t.Mapping == nil {
 			return e, err
 		}
-		first, err = noteMapping(ctx, tx, &e, nil, t.Mapping, noRules)
-		return e, err
+		return e, noteMapping(ctx, tx, &e, nil, t.Mapping, noRules)
 	})
 	if err != nil {
 		return records.DeviceType{}, err
 	}
-	r.typeChanged(ctx, TypeChange{By: a, Org: t.Org, Type: t.ID, Mapped: t.Mapping != nil, First: first})
+	r.typeChanged(ctx, TypeChange{By: a, Org: t.Org, Type: t.ID, Mapped: t.Mapping != nil, Standard: standard})
 	return t, nil
 }
 
@@ -62,10 +67,10 @@ func InsertType(ctx context.Context, tx *store.Tx, t records.DeviceType) error {
 	if _, err := records.ReadOrg(ctx, tx, t.Org); err != nil {
 		return err
 	}
-	const q = `INSERT INTO device_type (org, id, class, description, created_at, certificate_hours, info, metadata, mapping)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)`
+	const q = `INSERT INTO device_type (org, id, class, description, created_at, certificate_hours, info, metadata, mapping, own_topics_only)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`
 	err := sealed.Exec(ctx, tx, q, t.Org, t.ID, t.Class, t.Description, t.Created.UnixMicro(), t.CertificateHours,
-		sealed.TypeInfo.Arg(t.Info.Text(), t.Org, t.ID), sealed.TypeMetadata.Arg(t.Metadata, t.Org, t.ID), records.MappingText(t.Mapping))
+		sealed.TypeInfo.Arg(t.Info.Text(), t.Org, t.ID), sealed.TypeMetadata.Arg(t.Metadata, t.Org, t.ID), records.MappingText(t.Mapping), t.OwnTopicsOnly)
 	if store.IsUnique(err) {
 		return errs.E(errs.Conflict, "device type %q exists", t.ID)
 	}
@@ -236,6 +241,9 @@ func (r *Service) DeleteDeviceType(ctx context.Context, a iam.Actor, org auth.Or
 		e := iam.Effect{Org: org, Action: "type.delete", Target: id, Limits: &iam.LimitKey{Org: org, Type: id}, Gates: true, Types: true}
 		topics, err := records.ReadTopics(ctx, tx, org)
 		if err != nil {
+			return e, err
+		}
+		if _, err := noteStandardTopics(ctx, tx, &e); err != nil {
 			return e, err
 		}
 		hadDecoder = topics.Decoders()[id] != nil

@@ -39,11 +39,11 @@ func clearOrg(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
 	if err := limits.Unset(ctx, tx, org, choices.UnchosenLimits); err != nil {
 		return err
 	}
-	types, err := records.ReadMappings(ctx, tx, org)
+	topics, err := records.ReadTableSpec(ctx, tx, org)
 	if err != nil {
 		return err
 	}
-	for typ, m := range types[org] {
+	for typ, m := range topics.Types {
 		if m == nil || !choices.UnchosenRegister(typ, m.Register) {
 			continue
 		}

@@ -1,6 +1,7 @@
 package hostnames
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -15,21 +16,19 @@ import (
 // A Directory says which organisation a server name or a user name belongs to. Its answers
 // never depend on which users exist. It is immutable; the zero value knows no organisation.
 type Directory struct {
-	Default  auth.OrgID            // of names without a prefix; empty: none
-	Hosts    map[string]auth.OrgID // the host names that organisations were given
-	Profiles map[auth.OrgID]string // of every organisation; empty for a deleted one
+	Default auth.OrgID                           // of names without a prefix; empty: none
+	Hosts   map[string]auth.OrgID                // the host names that organisations were given
+	Orgs    map[auth.OrgID]records.TopicSettings // of every organisation; zero for a deleted one
 }
 
 // Knows reports whether an organisation has, or had, this id.
 func (d *Directory) Knows(org auth.OrgID) bool {
-	_, ok := d.Profiles[org]
+	_, ok := d.Orgs[org]
 	return ok
 }
 
-// HasUsers reports whether an organisation exists and has the plain or the home profile.
-func (d *Directory) HasUsers(org auth.OrgID) bool {
-	return d.Profiles[org] == records.ProfilePlain || d.Profiles[org] == records.ProfileHome
-}
+// HasUsers reports whether an organisation exists and has topics of its own. Only then can its clients sign in by a name.
+func (d *Directory) HasUsers(org auth.OrgID) bool { return d.Orgs[org].OwnTopics }
 
 // isID reports whether s must be read as an organisation's id. If there is a default organisation, a word such
 // as "sensor" or "broker" does not count as an id merely because it has six letters.
@@ -93,24 +92,28 @@ func (r *Service) Directory(ctx context.Context) (*Directory, error) {
 
 func readDirectory(ctx context.Context, tx *store.Tx) (*Directory, error) {
 	type row struct {
-		org  auth.OrgID
-		text string
+		org      auth.OrgID
+		text     string
+		settings records.TopicSettings
 	}
 	fields := func(r *row) []any { return []any{&r.org, &r.text} }
 	hosts, err := store.Collect(ctx, tx, fields, `SELECT org, name FROM org_server_name`)
 	if err != nil {
 		return nil, errs.While("list host names", err)
 	}
-	orgs, err := store.Collect(ctx, tx, fields, `SELECT id, profile FROM org UNION ALL SELECT id, '' FROM retired_org`)
+	fields = func(r *row) []any {
+		return []any{&r.org, &r.settings.Watson, &r.settings.OwnTopics, &r.settings.Hemtjanst}
+	}
+	orgs, err := store.Collect(ctx, tx, fields, `SELECT id, watson, own_topics, hemtjanst FROM org UNION ALL SELECT id, FALSE, FALSE, FALSE FROM retired_org`)
 	if err != nil {
 		return nil, errs.While("list organisations", err)
 	}
-	d := &Directory{Hosts: map[string]auth.OrgID{}, Profiles: map[auth.OrgID]string{}}
+	d := &Directory{Hosts: map[string]auth.OrgID{}, Orgs: map[auth.OrgID]records.TopicSettings{}}
 	for _, h := range hosts {
 		d.Hosts[h.text] = h.org
 	}
 	for _, o := range orgs {
-		d.Profiles[o.org] = max(d.Profiles[o.org], o.text)
+		d.Orgs[o.org] = cmp.Or(d.Orgs[o.org], o.settings)
 	}
 	d.Default, err = records.ReadDefaultOrg(ctx, tx)
 	return d, err
@@ -150,12 +153,8 @@ func (r *Service) SetDefaultOrg(ctx context.Context, a iam.Actor, org auth.OrgID
 			return iam.Effect{}, err
 		}
 		if org != "" {
-			o, err := records.ReadOrg(ctx, tx, org)
-			if err != nil {
+			if _, err := records.ReadOrg(ctx, tx, org); err != nil {
 				return iam.Effect{}, err
-			}
-			if o.Profile == records.ProfileIoT2 {
-				return iam.Effect{}, errs.E(errs.Invalid, "the clients of an iot-2 organisation name it in their client ids; choose a plain or home organisation")
 			}
 		}
 		e := iam.Effect{Action: "server.default-org", Target: string(org), Names: true, Detail: map[string]any{"before": string(before)}}

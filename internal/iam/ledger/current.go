@@ -1,15 +1,18 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
 	"errors"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam/access"
+	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -23,7 +26,7 @@ type value struct {
 	Until     int64    `json:"until,omitempty"` // when it runs out by itself
 	Gateway   bool     `json:"gateway,omitempty"`
 	Registers bool     `json:"registers,omitempty"`
-	Profile   string   `json:"profile,omitempty"`
+	Profile   string   `json:"profile,omitempty"` // of an organisation: the one whose first settings it has, if there is one
 	Prefix    bool     `json:"prefix,omitempty"`
 	V0        bool     `json:"v0,omitempty"`
 	Rules     string   `json:"rules,omitempty"`
@@ -35,6 +38,9 @@ type value struct {
 	AnyClient bool `json:"any_client,omitempty"` // of an organisation
 
 	Types records.TypeMappings `json:"types,omitempty"` // of an organisation: those that have a mapping
+
+	Settings profile.Settings `json:"settings,omitzero"`  // of an organisation without a Profile
+	Standard []string         `json:"standard,omitempty"` // of an organisation: see mapping.TableSpec
 }
 
 // A part is a rbac.Rights with the permissions by name.
@@ -95,11 +101,7 @@ func (w writer) current(ctx context.Context, s scope) (map[key]string, error) {
 	case lockFact:
 		return facts(ctx, w.tx, `SELECT `+lockRows, s.org)
 	case orgFact:
-		const q = `SELECT disabled, profile, rules, home_prefix, home_v0, any_client FROM org WHERE id = $1`
-		err = w.tx.QueryRowContext(ctx, q, s.org).Scan(&v.Disabled, &v.Profile, &v.Rules, &v.Prefix, &v.V0, &v.AnyClient)
-		if err == nil {
-			v.Types, err = mappedTypes(ctx, w.tx, s.org)
-		}
+		v, err = w.organisation(ctx, s.org)
 	case userFact:
 		const q = `SELECT disabled, rules, role FROM mqtt_user WHERE org = $1 AND name = $2`
 		if err = w.tx.QueryRowContext(ctx, q, s.org, s.name).Scan(&v.Disabled, &v.Rules, &v.Role); err == nil {
@@ -118,11 +120,31 @@ func (w writer) current(ctx context.Context, s scope) (map[key]string, error) {
 	return map[key]string{{name: s.name}: string(text)}, err
 }
 
-// mappedTypes returns the types of an organisation that have a mapping.
-func mappedTypes(ctx context.Context, tx *store.Tx, org auth.OrgID) (records.TypeMappings, error) {
-	all, err := records.ReadMappings(ctx, tx, org)
-	maps.DeleteFunc(all[org], func(_ string, m *mapping.Mapping) bool { return m == nil })
-	return all[org], err
+// organisation returns the fact about an organisation.
+func (w writer) organisation(ctx context.Context, org auth.OrgID) (value, error) {
+	o, err := records.ReadOrg(ctx, w.tx, org)
+	if err != nil {
+		return value{}, err
+	}
+	v := value{Disabled: o.Disabled, Prefix: o.Home.Prefix, V0: o.Home.V0, AnyClient: o.AnyClient}
+	if o.TopicSettings == profile.FirstSettings(o.Profile) {
+		v.Profile = o.Profile
+	} else {
+		v.Settings = o.TopicSettings
+	}
+	v.Rules, err = store.Value[string](ctx, w.tx, `SELECT rules`+records.FromOrg, org)
+	if err != nil {
+		return value{}, err
+	}
+	spec, err := records.ReadTableSpec(ctx, w.tx, org)
+	maps.DeleteFunc(spec.Types, func(_ string, m *mapping.Mapping) bool { return m == nil })
+	v.Types, v.Standard = spec.Types, slices.Sorted(slices.Values(spec.Standard))
+	return v, err
+}
+
+// settings returns the settings of an organisation's fact.
+func (v value) settings() profile.Settings {
+	return cmp.Or(v.Settings, profile.FirstSettings(v.Profile))
 }
 
 // holder returns the fact about a person, a service account or an API key.

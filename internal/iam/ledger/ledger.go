@@ -83,6 +83,12 @@ func stale(e iam.Effect) (all []scope) {
 	if e.Action == "role.update" || e.Action == "group.delete" || e.Action == "device.delete" && slices.Contains(e.Affected, gateway) {
 		all = append(all, scope{org: e.Org, kind: applicationFact}, scope{org: e.Org, kind: serviceFact}, scope{org: e.Org, kind: personFact})
 	}
+	if user, ok := e.Detail["disabled_user"].(string); ok {
+		all = append(all, scope{org: e.Org, kind: userFact, name: user})
+	}
+	if e.Detail["users_with_default_rules"] != nil {
+		all = append(all, scope{org: e.Org, kind: userFact})
+	}
 	if e.Action == "group.devices" {
 		return all // see writer.move
 	}

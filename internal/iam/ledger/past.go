@@ -138,8 +138,9 @@ func (x *replay) state(who auth.Principal, org, v value, when timeset.Set) {
 	id := profile.Identity{Ref: auth.Ref{Principal: who, Client: (&access.Account{Principal: who}).UsualClient()},
 		Role: v.Role, Clients: v.Clients, Home: profile.HomeOptions{Prefix: org.Prefix, V0: org.V0}}
 	if who.Kind == auth.Device || who.Kind == auth.Gateway {
-		id.Patterns, id.Topics = x.rules(org), x.table(org)
+		id.Patterns = x.rules(org)
 	}
+	id.Topics = x.table(org)
 	switch who.Kind {
 	case auth.Device:
 		x.topics(org, id, when)
@@ -192,7 +193,8 @@ func (x *replay) rules(v value) []auth.Rule {
 }
 
 func (x *replay) table(org value) *mapping.Table {
-	table, err := mapping.NewTable(org.Types)
+	s := org.settings()
+	table, err := mapping.TableSpec{Watson: s.Watson, OwnTopics: s.OwnTopics, Standard: org.Standard, Types: org.Types}.Table()
 	if x.err == nil {
 		x.err = err
 	}
@@ -242,7 +244,7 @@ func (x *replay) topics(org value, id profile.Identity, when timeset.Set) {
 	if org.AnyClient {
 		id.Patterns, id.Rules = profile.ForAnyClient(id.Patterns), profile.ForAnyClient(id.Rules)
 	}
-	g, err := profile.Grant(org.Profile, id)
+	g, err := profile.Grant(org.settings(), id)
 	if err != nil {
 		return // the broker would have refused it too
 	}

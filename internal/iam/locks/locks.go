@@ -169,6 +169,12 @@ func affected(ctx context.Context, tx *store.Tx, l records.Lock) ([]auth.Princip
 		return []auth.Principal{{Org: l.Org}}, nil //nolint:nilerr // of what cannot be read everybody may be
 	}
 	p.Org = l.Org
+	if _, isDevice := l.Device(); isDevice {
+		typ, _ := p.TypeAndID()
+		if mapped, err := records.HasMapping(ctx, tx, l.Org, typ); err != nil || mapped {
+			return []auth.Principal{{Org: l.Org}}, err
+		}
+	}
 	all := []auth.Principal{p}
 	switch p.Kind {
 	case auth.Person, auth.Application, auth.Service:

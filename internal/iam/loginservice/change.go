@@ -25,7 +25,7 @@ func (r *Service) permitChange(ctx context.Context, a iam.Actor, org auth.OrgID)
 	return ctx, r.access.May(ctx, a, org, rbac.UserWrite, rbac.WholeOrg)
 }
 
-// Create gives a plain organisation its login service. It does not call the service.
+// Create gives an organisation its login service. It does not call the service.
 func (r *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, name string, c Change) error {
 	ctx, err := r.permitChange(ctx, a, org)
 	if err != nil {
@@ -43,17 +43,17 @@ func (r *Service) Create(ctx context.Context, a iam.Actor, org auth.OrgID, name 
 		return err
 	}
 	return r.core.ChangeMany(ctx, a, func(tx *store.Tx) ([]iam.Effect, error) {
-		return e.effects("login-service.create"), e.insert(ctx, tx)
+		effects := e.effects("login-service.create")
+		if err := e.insert(ctx, tx); err != nil {
+			return nil, err
+		}
+		return effects, records.UseOwnTopics(ctx, tx, &effects[0])
 	})
 }
 
 func (e *Endpoint) insert(ctx context.Context, tx *store.Tx) error {
-	org, err := records.ReadOrg(ctx, tx, e.org)
-	if err != nil {
+	if _, err := records.ReadOrg(ctx, tx, e.org); err != nil {
 		return err
-	}
-	if org.Profile != records.ProfilePlain {
-		return errs.E(errs.Invalid, "a login service needs an organisation with the profile plain: keepmq org create NAME --profile plain")
 	}
 	taken, err := store.Value[bool](ctx, tx, `SELECT EXISTS (SELECT 1 FROM issuer WHERE org = $1 AND name = $2)`, e.org, e.name)
 	if err != nil {

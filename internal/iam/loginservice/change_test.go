@@ -49,7 +49,7 @@ func TestWhereAServiceMayBe(t *testing.T) {
 	f, ctx := newFleet(t), t.Context()
 	settings := settingsOf(f.service)
 	f.mentions(f.Logins.Create(ctx, f.Admin, plant, "second", settings), "may have one")
-	f.mentions(f.Logins.Create(ctx, f.Admin, f.NewOrg(t, records.ProfileHome), "fleet", settings), "profile plain")
+	require.OK(t, f.Logins.Create(ctx, f.Admin, f.NewOrg(t, records.ProfileHome), "fleet", settings))
 
 	idp := jwttest.New(t)
 	keys, err := jwt.ParseKeys(idp.KeySet())

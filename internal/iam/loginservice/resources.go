@@ -38,7 +38,7 @@ var Resources = []resource.Resource{{
 			"the login service here, because imported devices have tokens: keepmq manual client-sign-in"},
 	},
 	Config: []resource.Section{{
-		Name: "login_services", Path: "/login-services", Key: "name", Noun: "login service", Profile: "plain",
+		Name: "login_services", Path: "/login-services", Key: "name", Noun: "login service",
 		Phase: resource.Rules, Permission: "issuer:write",
 		Secrets: "headers body", Addresses: "url", Omit: "disabled", // so that a file does not undo a containment
 		Defaults: resource.ObjectOf(map[string]any{"method": http.MethodPost}),

@@ -69,6 +69,9 @@ func (r *Service) PutService(ctx context.Context, a iam.Actor, s records.Service
 	}
 	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		old, absent := records.ReadService(ctx, tx, s.Org, s.ID)
+		if absent == nil && s.KeepsDescription {
+			s.Description = old.Description
+		}
 		if absent == nil && s.KeepsLimit {
 			s.Limited, s.Groups = old.Limited, old.Groups
 		}

@@ -79,6 +79,9 @@ func (r *Service) PutTeam(ctx context.Context, a iam.Actor, t records.Team) (rec
 	}
 	err = r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		old, absent := records.ReadTeam(ctx, tx, t.Org, t.ID)
+		if absent == nil && t.KeepsDescription {
+			t.Description = old.Description
+		}
 		if absent == nil && t.KeepsLimit {
 			t.Limited, t.Groups = old.Limited, old.Groups
 		}

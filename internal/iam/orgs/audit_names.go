@@ -114,6 +114,8 @@ func (n *auditNames) add(ctx context.Context, r audit.Record) (NamedRecord, erro
 		target = actor
 	case r.Target == string(r.Org):
 		target = org
+	case strings.HasPrefix(r.Action, refusalPrefix):
+		target, err = n.ofRefused(ctx, r)
 	case strings.HasPrefix(r.Target, "a-"):
 		target, err = n.of(ctx, auth.Principal{Org: r.Org, Kind: auth.Application, ID: r.Target})
 	case safetext.IsUUID(r.Target):
@@ -123,6 +125,21 @@ func (n *auditNames) add(ctx context.Context, r audit.Record) (NamedRecord, erro
 		target.name, err = n.ofOtherTarget(ctx, r)
 	}
 	return NamedRecord{Record: r, OrgName: org.name, ActorName: actor.name, TargetName: target.name, ActorErased: actor.erased}, err
+}
+
+// refusalPrefix begins the actions that count refusals. Their target is a principal, in the form of an actor.
+const refusalPrefix = "refuse."
+
+// ofRefused names the person or the API key that was refused.
+func (n *auditNames) ofRefused(ctx context.Context, r audit.Record) (auditName, error) {
+	switch who := records.ParseLogged(r.Target); who.Kind {
+	case auth.Person:
+		return n.ofTargetPerson(ctx, who.ID)
+	case auth.Application:
+		return n.of(ctx, auth.Principal{Org: r.Org, Kind: who.Kind, ID: who.ID})
+	default:
+		return auditName{}, nil
+	}
 }
 
 // ofTargetPerson names only the organisation's own people, because whoever makes a change can often choose its target.
@@ -299,6 +316,15 @@ func (n *auditNames) actorsCalled(ctx context.Context, text string) ([]string, e
 	if text == "" {
 		return nil, nil
 	}
+	forms, err := n.actorForms(ctx, text)
+	if err != nil {
+		return nil, err
+	}
+	return n.inLog(ctx, append(forms, text), n.hasActor)
+}
+
+// actorForms returns how the log would write each principal that a text can mean.
+func (n *auditNames) actorForms(ctx context.Context, text string) ([]string, error) {
 	var found []string
 	for _, kind := range actorKinds {
 		ids, err := n.idsOfKind(ctx, kind, strings.TrimSuffix(text, " ("+kind.String()+")"))
@@ -311,7 +337,7 @@ func (n *auditNames) actorsCalled(ctx context.Context, text string) ([]string, e
 			}
 		}
 	}
-	return n.inLog(ctx, append(found, text), n.hasActor)
+	return found, nil
 }
 
 // hasActor is audit.HasActor. Administrators of the installation also read records of organisations, so for them it counts everybody.
@@ -358,7 +384,15 @@ func (n *auditNames) targetsCalled(ctx context.Context, text string) ([]string, 
 	if err != nil {
 		return nil, err
 	}
-	found = append(found, items...)
+	refused, err := n.actorForms(ctx, text)
+	if err != nil {
+		return nil, err
+	}
+	refused, err = n.inLog(ctx, refused, audit.HasTarget)
+	if err != nil {
+		return nil, err
+	}
+	found = slices.Concat(found, items, refused)
 	called, err := n.called(ctx, text)
 	for _, p := range called {
 		if p.Kind == auth.AnyKind {

@@ -181,3 +181,14 @@ func TestAuditTellsNothingOfOtherOrganisationsPeople(t *testing.T) {
 		t.Errorf("%+v", f)
 	}
 }
+
+func TestAuditNamesWhoWasRefused(t *testing.T) {
+	p := newPastOrg(t)
+	require.OK(t, p.Core().Change(store.ForAll(t.Context()), p.vesna, func(*store.Tx) (iam.Effect, error) {
+		return iam.Effect{Org: p.scope.Org, Action: "refuse.permission", Target: p.vesna.Principal.String()}, nil
+	}))
+	found := p.find(p.scope, audit.Filter{Action: "refuse.permission", Target: "vesna novak"})
+	if len(found) != 1 || found[0].TargetName != "Vesna Novak" {
+		t.Errorf("found %+v", found)
+	}
+}

@@ -28,16 +28,16 @@ func TestExists(t *testing.T) {
 			t.Errorf("%v: %v, %v", p, got, err)
 		}
 	}
-	if profile, err := w.Orgs.ProfileOf(ctx, org); err != nil || profile != records.ProfileIoT2 {
-		t.Errorf("profile %q, %v", profile, err)
+	if settings, err := w.Orgs.TopicsOf(ctx, org); err != nil || settings != (records.TopicSettings{Watson: true}) {
+		t.Errorf("settings %+v, %v", settings, err)
 	}
-	if _, err := w.Orgs.ProfileOf(ctx, "zzzzzz"); errs.CodeOf(err) != errs.NotFound {
-		t.Errorf("profile of nobody: %v", err)
+	if _, err := w.Orgs.TopicsOf(ctx, "zzzzzz"); errs.CodeOf(err) != errs.NotFound {
+		t.Errorf("settings of nobody: %v", err)
 	}
-	for profile, want := range map[string]bool{records.ProfileIoT2: true, records.ProfileHome: false} {
-		all, err := w.Orgs.OrgsWith(ctx, profile)
-		if err != nil || slices.Contains(all, org) != want {
-			t.Errorf("organisations with %s: %v, %v", profile, all, err)
-		}
+	if all, err := w.Orgs.WatsonOrgs(ctx); err != nil || !slices.Contains(all, org) {
+		t.Errorf("organisations with Watson's conventions: %v, %v", all, err)
+	}
+	if all, err := w.Orgs.Homes(ctx); err != nil || slices.Contains(all, org) {
+		t.Errorf("homes: %v, %v", all, err)
 	}
 }

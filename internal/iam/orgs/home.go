@@ -28,8 +28,8 @@ func (r *Service) SetHome(ctx context.Context, a iam.Actor, id auth.OrgID, c Hom
 		if err != nil {
 			return iam.Effect{}, err
 		}
-		if old.Profile != records.ProfileHome {
-			return iam.Effect{}, errs.E(errs.Invalid, "organisation %q has profile %q, not %q", string(id), old.Profile, records.ProfileHome)
+		if !old.Hemtjanst {
+			return iam.Effect{}, errs.E(errs.Invalid, "these are options of Hemtjänst; turn that on first: keepmq org set --hemtjanst")
 		}
 		changed = old
 		if c.Anonymous != nil {
@@ -53,7 +53,7 @@ func (r *Service) SetHome(ctx context.Context, a iam.Actor, id auth.OrgID, c Hom
 	return changed, nil
 }
 
-// Homes returns the organisations with the home profile.
+// Homes returns the organisations with Hemtjänst.
 func (r *Service) Homes(ctx context.Context) ([]auth.OrgID, error) {
-	return r.OrgsWith(ctx, records.ProfileHome)
+	return store.Column[auth.OrgID](store.ForAll(ctx), r.core, `SELECT id FROM org WHERE hemtjanst ORDER BY id`)
 }

@@ -32,7 +32,13 @@ func TestExistingHomesGetTheTypeOfNewOnes(t *testing.T) {
 				return err
 			}
 		}
-		all, err = records.ReadMappings(ctx, tx, "")
+		specs, err := records.ReadTableSpecs(ctx, tx, "")
+		all = map[auth.OrgID]records.TypeMappings{}
+		for org, spec := range specs {
+			if len(spec.Types) > 0 {
+				all[org] = spec.Types
+			}
+		}
 		return err
 	})
 	require.OK(t, err)
@@ -40,6 +46,7 @@ func TestExistingHomesGetTheTypeOfNewOnes(t *testing.T) {
 		"home00": {"hemtjanst": mapping.OfHome("home00")},
 		"taken0": {"hemtjanst": nil, "hemtjanst-2": mapping.OfHome("taken0")},
 	}
+	want["home00"]["hemtjanst"].Register, want["taken0"]["hemtjanst-2"].Register = 1000, 1000 // package formerdefaults raises that
 	if !reflect.DeepEqual(all, want) {
 		t.Errorf("the mappings are %v, want %v", all, want)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/members"
+	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/tokens"
@@ -27,7 +28,11 @@ func (r *Service) CreateOrg(ctx context.Context, a iam.Actor, o records.Org) (re
 		return records.Org{}, err
 	}
 	chosen := o.ID != ""
-	o, err := completePartitions(CompleteOrg(r, o))
+	o = CompleteOrg(r, o)
+	if err := cmp.Or(o.TopicSettings.Check(), o.CheckHome()); err != nil {
+		return records.Org{}, err
+	}
+	o, err := completePartitions(o)
 	if err != nil {
 		return records.Org{}, err
 	}
@@ -95,6 +100,7 @@ func CompleteOrg(r *Service, o records.Org) records.Org {
 	if o.Profile == "" {
 		o.Profile = records.ProfileIoT2
 	}
+	o.TopicSettings = cmp.Or(o.TopicSettings, profile.FirstSettings(o.Profile))
 	o.Partitions = cmp.Or(o.Partitions, 1)
 	o.Disabled, o.Created = false, r.core.Now()
 	return o
@@ -110,9 +116,9 @@ func Insert(ctx context.Context, r *Service, tx *store.Tx, o records.Org) error 
 		return fmt.Errorf("look for retired organisation: %w", err)
 	}
 	const q = `INSERT INTO org (id, name, profile, disabled, created_at, home_anonymous, home_prefix, home_v0, partitions, partition_pattern,
-		drops_by_default) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, TRUE)`
+		drops_by_default, watson, own_topics, hemtjanst) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, TRUE, $11, $12, $13)`
 	if _, err := tx.ExecContext(ctx, q, o.ID, o.Name, o.Profile, o.Disabled, o.Created.UnixMicro(),
-		o.Home.Anonymous, o.Home.Prefix, o.Home.V0, o.Partitions, o.PartitionBy); err != nil {
+		o.Home.Anonymous, o.Home.Prefix, o.Home.V0, o.Partitions, o.PartitionBy, o.Watson, o.OwnTopics, o.Hemtjanst); err != nil {
 		if store.IsUnique(err) {
 			return errs.E(errs.Conflict, "organisation %q exists; choose another id", string(o.ID))
 		}
@@ -121,11 +127,11 @@ func Insert(ctx context.Context, r *Service, tx *store.Tx, o records.Org) error 
 	if err := r.core.Ring.Create(ctx, tx, o.ID); err != nil {
 		return fmt.Errorf("create data key: %w", err)
 	}
-	if _, err := tx.ExecContext(ctx, `INSERT INTO history_setting (org, enabled) VALUES ($1, $2)`, o.ID, o.Profile == records.ProfileIoT2); err != nil {
+	if _, err := tx.ExecContext(ctx, `INSERT INTO history_setting (org, enabled, mapped_only) VALUES ($1, TRUE, TRUE)`, o.ID); err != nil {
 		return fmt.Errorf("turn history on: %w", err)
 	}
-	if o.Profile == records.ProfileHome {
-		return insertHomeType(ctx, tx, o)
+	if o.Hemtjanst {
+		return ensureHomeType(ctx, tx, o, o.Created)
 	}
 	return nil
 }
@@ -198,21 +204,20 @@ func (r *Service) OrgOfMember(ctx context.Context, a iam.Actor, id auth.OrgID) (
 	})
 }
 
-// OrgsWith returns the organisations with a profile.
-func (r *Service) OrgsWith(ctx context.Context, profile string) ([]auth.OrgID, error) {
-	return store.Column[auth.OrgID](store.ForAll(ctx), r.core, `SELECT id FROM org WHERE profile = $1 ORDER BY id`, profile)
+// WatsonOrgs returns the organisations that follow Watson's conventions.
+func (r *Service) WatsonOrgs(ctx context.Context) ([]auth.OrgID, error) {
+	return store.Column[auth.OrgID](store.ForAll(ctx), r.core, `SELECT id FROM org WHERE watson ORDER BY id`)
 }
 
-// ProfileOf returns the profile of an organisation.
-func (r *Service) ProfileOf(ctx context.Context, org auth.OrgID) (string, error) {
+// TopicsOf returns an organisation's settings about topics. It checks no permission.
+func (r *Service) TopicsOf(ctx context.Context, org auth.OrgID) (records.TopicSettings, error) {
 	o, err := store.Read(iam.ForOrg(ctx, org), r.core, func(tx *store.Tx) (records.Org, error) {
 		return records.ReadOrg(ctx, tx, org)
 	})
-	return o.Profile, err
+	return o.TopicSettings, err
 }
 
-// UpdateOrg changes the name of an organisation. Its profile decides what every
-// topic of it means and cannot be changed.
+// UpdateOrg changes the name of an organisation.
 func (r *Service) UpdateOrg(ctx context.Context, a iam.Actor, o records.Org) (records.Org, error) {
 	ctx, _, err := r.access.Permit(ctx, a, o.ID, rbac.OrgWrite, rbac.WholeOrg)
 	if err != nil {
@@ -228,7 +233,7 @@ func (r *Service) UpdateOrg(ctx context.Context, a iam.Actor, o records.Org) (re
 			return iam.Effect{}, err
 		}
 		if o.Profile != "" && o.Profile != old.Profile {
-			return iam.Effect{}, errs.E(errs.Invalid, "profile cannot be changed; create another organisation with profile %q", o.Profile)
+			return iam.Effect{}, errs.E(errs.Invalid, "profile: it only names the first settings; change watson, own_topics or hemtjanst instead")
 		}
 		updated = old
 		if o.Name != "" {

@@ -12,7 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// completePartitions checks an organisation's partitions, and fills in the key of its profile.
+// completePartitions checks an organisation's partitions, and fills in the key of the standard topics.
 func completePartitions(o records.Org) (records.Org, error) {
 	const example = "such as site/{key}/#"
 	switch {
@@ -22,11 +22,11 @@ func completePartitions(o records.Org) (records.Org, error) {
 		return o, errs.E(errs.Invalid, "partition_by: needs at least 2 partitions; give their number too")
 	case o.Partitions == 1:
 		return o, nil
-	case o.Profile == records.ProfileHome:
+	case o.Hemtjanst:
 		return o, errs.E(errs.Invalid, "partitions: a home has one, because its clients rely on the order between topics")
-	case o.Profile == records.ProfileIoT2 && cmp.Or(o.PartitionBy, engine.DeviceKey) != engine.DeviceKey:
-		return o, errs.E(errs.Invalid, "partition_by: the profile iot-2 is always divided by device; leave it out")
-	case o.Profile == records.ProfileIoT2:
+	case !o.OwnTopics && cmp.Or(o.PartitionBy, engine.DeviceKey) != engine.DeviceKey:
+		return o, errs.E(errs.Invalid, "partition_by: the standard topics are always divided by device; leave it out")
+	case o.Watson && o.PartitionBy == "":
 		o.PartitionBy = engine.DeviceKey
 	case o.PartitionBy == "":
 		return o, errs.E(errs.Invalid, "partition_by: is missing; name the topic level that tells devices apart, %s", example)

@@ -9,7 +9,10 @@ import (
 	"strings"
 )
 
-const retentionColumns = "raw_days minute_days hour_days day_days"
+const (
+	retentionColumns = "raw_days minute_days hour_days day_days"
+	orgDecisions     = "rules any_client home_anonymous network connection_policy second_factor limits kind_limits watson own_topics hemtjanst"
+)
 
 // Resources declares the life cycle of what this package keeps.
 var Resources = []resource.Resource{{
@@ -18,10 +21,10 @@ var Resources = []resource.Resource{{
 	Routes:  "/orgs org/partitions org/restart org/reset org/export org/import /api/v0002 /api/instances /cloudmqtt/api/instance",
 	Views:   "org/export org/export/with-secrets org/partitions",
 	Actions: `installation.create installation.reissue org.create org.delete org.disable org.enable org.home org.reset
-		org.partitions org.restart org.second_factor org.update`,
+		org.partitions org.restart org.second_factor org.topics org.update`,
 	Opens: []resource.Opening{{Kind: "export", Actions: "org.export", Containment: resource.OwnSteps}},
 	Decisions: []decision.Rule{
-		{Table: "org", OfServer: true, Key: "id", Follow: "rules any_client home_anonymous network connection_policy second_factor limits kind_limits",
+		{Table: "org", OfServer: true, Key: "id", Follow: orgDecisions,
 			Restrict: "disabled", Deleted: decision.Forget, Before: keepHigherLimits},
 		{Table: "history_setting", Key: "org", Follow: "topics mapped_only", Restrict: "!enabled check_audit", Longest: retentionColumns,
 			Deleted: decision.Forget, Undone: describeShortened},

@@ -50,7 +50,7 @@ func Enrolling(id Identity) (*auth.Grant, error) {
 	if k := id.Ref.Principal.Kind; k != auth.Device && k != auth.Gateway {
 		return nil, errs.E(errs.Denied, "a %v has no certificate", k)
 	}
-	if err := checkAnyDevice(typ, dev); err != nil {
+	if err := checkDevice(typ, dev); err != nil {
 		return nil, err
 	}
 	spec := auth.Spec{Ref: id.Ref, Separate: true, OrgLimits: id.OrgLimits, TypeLimits: id.TypeLimits}

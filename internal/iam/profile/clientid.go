@@ -7,7 +7,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
-// A ClientID is what a client identifier of the iot-2 profile says. It is a
+// A ClientID is what a client identifier in Watson's form says. It is a
 // claim: only a Verifier can tell whether it is true.
 type ClientID struct {
 	Kind     auth.Kind // Device, Gateway or Application
@@ -50,7 +50,7 @@ func ParseClientID(s string) (ClientID, error) {
 			err = auth.CheckName("instance id", second)
 		}
 	} else {
-		err = checkAnyDevice(first, second)
+		err = checkDevice(first, second)
 	}
 	if err != nil {
 		return ClientID{}, err
@@ -58,16 +58,8 @@ func ParseClientID(s string) (ClientID, error) {
 	return c, nil
 }
 
-// checkDevice checks the type and the id of a device or gateway by the rules of iot-2.
+// checkDevice checks the type and the id of a device or gateway.
 func checkDevice(typ, id string) error {
-	if err := auth.CheckName("device type", typ); err != nil {
-		return err
-	}
-	return auth.CheckName("device id", id)
-}
-
-// checkAnyDevice is checkDevice for a device of any profile.
-func checkAnyDevice(typ, id string) error {
 	if err := auth.CheckName("device type", typ); err != nil {
 		return err
 	}

@@ -74,53 +74,57 @@ func (r HomeRoots) Cover(s string) bool {
 	return slices.ContainsFunc(r, func(root string) bool { return s == root || below(s, root) })
 }
 
-// home gives spec the rights of id in a home organisation. What is published on
-// guarded topics is looked at too: that a device is the provider's own, no topic
-// tells. See HomeTopic.
+// home is plain for an organisation with Hemtjänst, whose topics belong to the users with a role. What is published on
+// guarded topics is looked at too: that a device is the provider's own, no topic tells. See HomeTopic.
 func home(spec *auth.Spec, id Identity) error {
+	p := id.Ref.Principal
+	if p.Kind == auth.Anonymous || p.Kind == auth.User && id.Role != "" {
+		return inHome(spec, id)
+	}
+	if err := plain(spec, id); err != nil {
+		return err
+	}
+	b := builder{rules: spec.Rules, guarded: spec.Guarded}
+	for _, in := range []string{"", string(p.Org) + "/"} {
+		if p.Kind == auth.Application || p.Kind == auth.Person || p.Kind == auth.System {
+			b.guard(in+"device/+", in+"provider/+")
+			continue
+		}
+		for _, root := range reserved {
+			if len(spec.Rules) > 0 {
+				b.deny(in+root+"/#", auth.Publish, auth.Receive)
+			}
+		}
+	}
+	spec.Rules, spec.Guarded = b.rules, b.guarded
+	return b.err
+}
+
+// inHome gives spec the rights of a user with a role, or of an anonymous client.
+func inHome(spec *auth.Spec, id Identity) error {
 	p := id.Ref.Principal
 	b := builder{}
 	if id.Home.Prefix {
 		b.prefix = string(p.Org) + "/"
 	}
-	var err error
-	switch p.Kind {
-	case auth.User:
-		err = b.resident(id.Role, RootsOf(p.ID, id.Rules), id.Home.V0)
-		spec.Retain = true
-		b.guard("device/+", "provider/+")
-		if id.Home.V0 {
-			b.guard("announce/#", "leave")
-		}
-	case auth.Device, auth.Gateway:
-		b.prefix = ""
-		err = mappedDevice(spec, id, &b)
-		spec.Retain = true
-		for _, root := range reserved { // those belong to the users
-			b.deny(root+"/#", auth.Publish, auth.Receive)
-			b.deny(string(p.Org)+"/"+root+"/#", auth.Publish, auth.Receive)
-		}
-	case auth.Anonymous:
+	if p.Kind == auth.Anonymous {
 		if !id.Home.Anonymous || id.Home.Prefix {
 			return errs.E(errs.Denied, "this organisation does not allow anonymous clients")
 		}
 		spec.Separate = true
 		b.watch("current/#", "device/#", "provider/#")
-	case auth.Application, auth.Person, auth.System:
-		b.prefix = ""
-		b.rules = id.everything()
-		spec.Retain = true
-		for _, in := range []string{"", string(p.Org) + "/"} {
-			b.guard(in+"device/+", in+"provider/+")
+	} else {
+		if err := b.resident(id.Role, RootsOf(p.ID, id.Rules), id.Home.V0); err != nil {
+			return err
 		}
-	default:
-		err = errs.E(errs.Denied, "a %v cannot connect to a home organisation", p.Kind)
-	}
-	if err == nil {
-		err = b.err
+		spec.Retain = true
+		b.guard("device/+", "provider/+")
+		if id.Home.V0 {
+			b.guard("announce/#", "leave")
+		}
 	}
 	spec.Rules, spec.Guarded = b.rules, b.guarded
-	return err
+	return b.err
 }
 
 // resident lets a user do what its role is for.

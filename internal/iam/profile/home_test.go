@@ -155,7 +155,7 @@ func TestHomeAnonymous(t *testing.T) {
 	id := identity(auth.Anonymous, "", "x")
 	for _, o := range []profile.HomeOptions{{}, {V0: true}, {Prefix: true}, {Anonymous: true, Prefix: true}} {
 		if id.Home = o; true {
-			if g, err := profile.Grant(profile.Home, id); g != nil || errs.CodeOf(err) != errs.Denied {
+			if g, err := profile.Grant(profile.FirstSettings(profile.Home), id); g != nil || errs.CodeOf(err) != errs.Denied {
 				t.Errorf("%+v: let in: %v", o, err)
 			}
 		}
@@ -169,7 +169,7 @@ func TestHomeAnonymous(t *testing.T) {
 		t.Errorf("retain %v, separate %v", g.Retain(), g.Separate())
 	}
 	for _, other := range []string{profile.Plain, profile.IoT2} {
-		if g, err := profile.Grant(other, id); g != nil || err == nil {
+		if g, err := profile.Grant(profile.FirstSettings(other), id); g != nil || err == nil {
 			t.Errorf("let in to %s", other)
 		}
 	}
@@ -177,13 +177,13 @@ func TestHomeAnonymous(t *testing.T) {
 
 func TestHomeOthers(t *testing.T) {
 	for _, id := range []profile.Identity{
-		resident("ann", "", profile.HomeOptions{}), resident("ann", "owner", profile.HomeOptions{}), resident("", profile.Actor, profile.HomeOptions{}),
+		resident("ann", "owner", profile.HomeOptions{}), resident("", profile.Actor, profile.HomeOptions{}),
 		resident("a/b", profile.Provider, profile.HomeOptions{}), resident("+", profile.Provider, profile.HomeOptions{}), resident("#", profile.Bridge, profile.HomeOptions{}),
 		resident("%u", profile.Provider, profile.HomeOptions{}), resident("$SYS", profile.Provider, profile.HomeOptions{V0: true}),
 		resident("current", profile.Provider, profile.HomeOptions{V0: true}), resident("desired", profile.Provider, profile.HomeOptions{}),
 		resident("device", profile.Bridge, profile.HomeOptions{}), resident("announce", profile.Provider, profile.HomeOptions{V0: true}),
 	} {
-		if g, err := profile.Grant(profile.Home, id); g != nil || errs.CodeOf(err) != errs.Denied {
+		if g, err := profile.Grant(profile.FirstSettings(profile.Home), id); g != nil || errs.CodeOf(err) != errs.Denied {
 			t.Errorf("%v as %q: let in: %v", id.Ref.Principal, id.Role, err)
 		}
 	}
@@ -206,7 +206,7 @@ func TestHomeIsolation(t *testing.T) {
 		text := rapid.StringOfN(rapid.RuneFrom([]rune("ab.-@+#/%$")), 1, 4, -1)
 		name, other := text.Draw(t, "name"), text.Draw(t, "other")
 		o := profile.HomeOptions{Prefix: rapid.Bool().Draw(t, "prefix"), V0: rapid.Bool().Draw(t, "v0")}
-		g, err := profile.Grant(profile.Home, resident(name, profile.Provider, o))
+		g, err := profile.Grant(profile.FirstSettings(profile.Home), resident(name, profile.Provider, o))
 		if err != nil || name == other || strings.Contains(other, "/") {
 			return
 		}

@@ -26,7 +26,7 @@ const replyTopics = "iot-2/type/+/id/+/cmd/+/reply"
 // reportTopics are those on which devices report their state. Only the server reads them.
 const reportTopics = "iot-2/type/+/id/+/state/reported"
 
-// iot2 gives spec the rights of id in an iot-2 organisation. Retained messages
+// iot2 gives spec the rights of id on the standard topics. Retained messages
 // are the platform's own there.
 func iot2(spec *auth.Spec, id Identity) error {
 	var b builder
@@ -43,14 +43,10 @@ func iot2(spec *auth.Spec, id Identity) error {
 		if id.Register {
 			spec.Registrable = registrable(&b)
 		}
-	case auth.Application, auth.Person:
-		if err = application(&b, id); err == nil {
-			err = scale(spec)
-		}
-	case auth.System:
+	case auth.Application, auth.Person, auth.System:
 		err = application(&b, id)
 	default:
-		err = errs.E(errs.Denied, "a %v cannot use the topics of an iot-2 organisation", id.Ref.Principal.Kind)
+		err = errs.E(errs.Denied, "a %v needs topics of the organisation's own, which are turned off", id.Ref.Principal.Kind)
 	}
 	if err == nil {
 		err = b.err
@@ -147,8 +143,8 @@ func registrable(b *builder) []auth.Rule {
 	return all.rules
 }
 
-// DeviceIn returns the type and id of the device in a topic or filter of an
-// iot-2 organisation; a wildcard is none.
+// DeviceIn returns the type and id of the device in a standard topic or filter.
+// A wildcard is none.
 func DeviceIn(s string) (typ, id string, ok bool) {
 	l := strings.SplitN(s, "/", 6)
 	if len(l) < 6 || l[1] != "type" || l[3] != "id" || checkDevice(l[2], l[4]) != nil {

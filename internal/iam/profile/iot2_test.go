@@ -16,7 +16,7 @@ import (
 
 func grant(t testing.TB, which string, id profile.Identity) *auth.Grant {
 	t.Helper()
-	g, err := profile.Grant(which, id)
+	g, err := profile.Grant(profile.FirstSettings(which), id)
 	if err != nil {
 		t.Fatalf("Grant: %v", err)
 	}
@@ -343,7 +343,7 @@ func TestRefused(t *testing.T) {
 		"type with a wildcard":                {profile.IoT2, identity(auth.Device, "+:D", "d:abc123:T:D")},
 		"device with a slash":                 {profile.IoT2, identity(auth.Device, "T:D/x", "d:abc123:T:D")},
 		"device without an id":                {profile.IoT2, identity(auth.Device, "T", "d:abc123:T:D")},
-		"device with three parts":             {profile.IoT2, identity(auth.Device, "T:D:x", "d:abc123:T:D")},
+		"device with a space":                 {profile.IoT2, identity(auth.Device, "T:D x", "d:abc123:T:D")},
 		"gateway with a wildcard":             {profile.IoT2, identity(auth.Gateway, "T:#", "g:abc123:T:D")},
 		"attached with a wildcard":            {profile.IoT2, attached("+:+")},
 		"attached without an id":              {profile.IoT2, attached("T")},
@@ -354,7 +354,7 @@ func TestRefused(t *testing.T) {
 		"person as an app of an other one":    {profile.IoT2, identity(auth.Person, "0190", "A:xyz789:app1")},
 		"any kind in plain":                   {profile.Plain, identity(auth.AnyKind, "", "")},
 	} {
-		g, err := profile.Grant(tt.profile, tt.id)
+		g, err := profile.Grant(profile.FirstSettings(tt.profile), tt.id)
 		if code := errs.CodeOf(err); g != nil || code != errs.Denied && code != errs.Invalid {
 			t.Errorf("%s: %v, %v", name, g, err)
 		}
@@ -379,7 +379,7 @@ func TestIsolation(t *testing.T) {
 				return // b is a's to speak for
 			}
 		}
-		g, err := profile.Grant(profile.IoT2, id)
+		g, err := profile.Grant(profile.FirstSettings(profile.IoT2), id)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -498,7 +498,7 @@ func TestGatewayThatRegisters(t *testing.T) {
 	for s, want := range map[string]string{
 		"iot-2/type/T/id/new/evt/e/fmt/json": "T:new", "iotdevice-1/type/T/id/d.1/mgmt/manage": "T:d.1",
 		"iot-2/type/+/id/new/cmd/+/fmt/+": ":", "iot-2/type/T/id/+/cmd/+/fmt/+": ":", "iot-2/type/T/id/a b/evt/e/fmt/f": ":", "iot-2/type//id/x/evt/e/fmt/f": ":",
-		"iot-2/type/T/id/" + n37 + "/evt/e/fmt/f": ":", "iot-2/type/T/id/x": ":", "x": ":", "iot-2/app/T/id/x/evt": ":",
+		"iot-2/type/T/id/" + strings.Repeat(n37, 4) + "/evt/e/fmt/f": ":", "iot-2/type/T/id/x": ":", "x": ":", "iot-2/app/T/id/x/evt": ":",
 	} {
 		typ, dev, ok := profile.DeviceIn(s)
 		if typ+":"+dev != want || ok != (want != ":") {

@@ -26,7 +26,7 @@ func (id Identity) ownTopics(devices ...string) (rules []auth.Rule, confined boo
 // others, so that another rule can deny their topics. It also returns the topics on which the server accepts
 // messages from devices (replies to commands, and reports), including those on which only the server may publish.
 func (id Identity) shadows(devices ...string) (rules []auth.Rule, guarded []topic.Filter) {
-	guarded = slices.Concat(id.Topics.ReplyFilters(), id.Topics.StateFilters())
+	guarded = slices.Concat(id.Topics.ReplyFilters(), id.Topics.MappedStateFilters())
 	for _, name := range devices {
 		typ, device, _ := strings.Cut(name, ":")
 		rules = append(rules, id.Topics.ShadowTopics(typ, device)...)
@@ -57,14 +57,14 @@ func (id Identity) confineUser(rules []auth.Rule) []auth.Rule {
 	return kept
 }
 
-// mappedDevice gives spec the rights of a device or gateway in a plain or home organisation.
+// mappedDevice gives spec the rights of a device or gateway on the organisation's own topics.
 //
 // A device has the organisation's rules, with its ID for %u and %c. If its type confines it,
 // it has its own topics instead, less what those rules deny. A gateway also has the topics
 // of the confined devices that are attached to it. Without rules or confinement it has none.
 func mappedDevice(spec *auth.Spec, id Identity, b *builder) error {
 	typ, device := id.Ref.Principal.TypeAndID()
-	if err := checkAnyDevice(typ, device); err != nil {
+	if err := checkDevice(typ, device); err != nil {
 		return err
 	}
 	id.Clients = []string{device}
@@ -107,7 +107,7 @@ func whyMapped(id Identity, r auth.Rule) string {
 }
 
 // WhyNoRule says why no rule of id's grant may match a topic, for a person who asks.
-func WhyNoRule(profile string, id Identity) string {
+func WhyNoRule(org Settings, id Identity, asked string) string {
 	p := id.Ref.Principal
 	isDevice := p.Kind == auth.Device || p.Kind == auth.Gateway
 	devices := id.OwnDevices
@@ -115,12 +115,16 @@ func WhyNoRule(profile string, id Identity) string {
 		devices = []string{p.ID}
 	}
 	_, confined := id.ownTopics(devices...)
+	typ, _ := p.TypeAndID()
 	switch {
+	case id.standardTopics(org).Has(asked) && (p.Kind == auth.User || p.Kind == auth.External):
+		return "on the standard topics, a topic rule can only let a client receive events; use an API key"
+	case id.standardTopics(org).Has(asked), !org.OwnTopics:
 	case confined:
 		return "no rule matches: the type of the device " + devices[0] + " confines it to its own topics"
 	case id.OfLoginService:
 		return "no rule of the organisation matches, so only the login service's acl can allow it"
-	case isDevice && profile != IoT2:
+	case isDevice && !id.Topics.UsesStandard(typ):
 		return "no rule matches; give the device its own topics with keepmq type set TYPE --confine"
 	}
 	return "no rule matches, so access is denied"

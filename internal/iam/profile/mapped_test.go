@@ -13,7 +13,7 @@ import (
 func TestDeviceBeginsWithoutTopics(t *testing.T) {
 	for _, name := range []string{profile.Plain, profile.Home} {
 		for _, id := range []profile.Identity{identity(auth.Device, "T:D", "d:abc123:T:D"), identity(auth.Gateway, "T:D", "g:abc123:T:D")} {
-			grant, err := profile.Grant(name, id)
+			grant, err := profile.Grant(profile.FirstSettings(name), id)
 			require.OK(t, err)
 			for _, text := range []string{"D", "device/D", "iot-2/evt/status/fmt/json"} {
 				to, err := topic.ParseName(text)

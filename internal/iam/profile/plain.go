@@ -10,20 +10,15 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
-// Everything returns the rules of a user for whom no others were made: all
-// topics but those that begin with "$".
-func Everything() []auth.Rule {
-	var b builder
-	b.allow("#", auth.Publish, auth.Subscribe, auth.Receive)
-	return b.rules
-}
-
-// plain gives spec the rights of id in a plain organisation: those of the rules
+// plain gives spec the rights of id on the organisation's own topics: those of the rules
 // of a user, everything to who acts for the organisation itself.
 func plain(spec *auth.Spec, id Identity) error {
 	spec.Retain = true
 	switch p := id.Ref.Principal; p.Kind {
 	case auth.User:
+		if id.Role != "" {
+			return errs.E(errs.Denied, "this user has a role in Hemtjänst, which is turned off")
+		}
 		rules, err := expand(id.withoutSharedShadows(), p.ID)
 		shadows, guarded := id.shadows(id.OwnDevices...)
 		spec.Rules, spec.Guarded = append(shadows, id.confineUser(rules)...), guarded
@@ -44,7 +39,7 @@ func plain(spec *auth.Spec, id Identity) error {
 		spec.Rules = id.everything()
 		return nil
 	default:
-		return errs.E(errs.Denied, "a %v cannot connect to a plain organisation", p.Kind)
+		return errs.E(errs.Denied, "a %v cannot connect to this organisation", p.Kind)
 	}
 }
 

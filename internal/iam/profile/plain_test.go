@@ -30,7 +30,7 @@ func user(name, client string, rules ...auth.Rule) profile.Identity {
 
 func TestPlainEverything(t *testing.T) {
 	for _, id := range []profile.Identity{
-		user("alice", "c", profile.Everything()...),
+		user("alice", "c", everything()...),
 		identity(auth.Application, "a-abc123-0123456789", "a:abc123:app1"),
 		identity(auth.Person, "0190", "a:abc123:x"),
 		identity(auth.System, "bridge", ""),
@@ -104,7 +104,7 @@ func TestPlainHostileNames(t *testing.T) {
 		}
 		// Without the rule that denies, more would be allowed: nothing is.
 		id = user("alice", bad, rule(t, auth.Publish, "#", false), rule(t, auth.Publish, "log/%c", true))
-		if g, err := profile.Grant(profile.Plain, id); g != nil || errs.CodeOf(err) != errs.Denied {
+		if g, err := profile.Grant(profile.FirstSettings(profile.Plain), id); g != nil || errs.CodeOf(err) != errs.Denied {
 			t.Errorf("client id %q escapes a rule that denies: %v", bad, err)
 		}
 	}
@@ -128,7 +128,7 @@ func TestPlainClientsOfOthers(t *testing.T) {
 	id.Rules = append(id.Rules, rule(t, auth.Publish, "dev/%c/locked", true))
 	table{"dev/phone/x": "dev/phone/x", "dev/phone/locked": ""}.check(t, grant(t, profile.Plain, id), auth.Publish)
 	id.Clients = []string{"tv"}
-	if g, err := profile.Grant(profile.Plain, id); g != nil || errs.CodeOf(err) != errs.Denied {
+	if g, err := profile.Grant(profile.FirstSettings(profile.Plain), id); g != nil || errs.CodeOf(err) != errs.Denied {
 		t.Errorf("another's client id escapes a rule that denies: %v", err)
 	}
 }
@@ -148,7 +148,7 @@ func TestPlainPatterns(t *testing.T) {
 	g = grant(t, profile.Plain, id)
 	table{"home/alice/x": "home/alice/x", "home/alice/locked": "home/alice/locked", "news": ""}.check(t, g, auth.Publish)
 	id.Ref.Principal.ID = "a/+"
-	if g, err := profile.Grant(profile.Plain, id); g != nil || errs.CodeOf(err) != errs.Denied {
+	if g, err := profile.Grant(profile.FirstSettings(profile.Plain), id); g != nil || errs.CodeOf(err) != errs.Denied {
 		t.Errorf("a name escapes a pattern that denies: %v", err)
 	}
 }
@@ -170,7 +170,7 @@ func TestPlainIsolation(t *testing.T) {
 		for a := auth.Publish; a <= auth.Receive; a++ {
 			id.Rules = append(id.Rules, auth.Rule{Action: a, Filter: own})
 		}
-		g, err := profile.Grant(profile.Plain, id)
+		g, err := profile.Grant(profile.FirstSettings(profile.Plain), id)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -182,4 +182,10 @@ func TestPlainIsolation(t *testing.T) {
 			t.Fatalf("client %q receives %q", client, n)
 		}
 	})
+}
+
+// everything returns the rules of "allow #".
+func everything() []auth.Rule {
+	all := topic.MustFilters("", "#")[0]
+	return []auth.Rule{{Action: auth.Publish, Filter: all}, {Action: auth.Subscribe, Filter: all}, {Action: auth.Receive, Filter: all}}
 }

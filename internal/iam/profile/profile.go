@@ -1,5 +1,5 @@
-// Package profile says which topics the clients of an organisation use: it
-// turns an authenticated identity into a Grant.
+// Package profile turns an authenticated identity into a Grant: its rights on the
+// standard topics, and on the topics of its organisation's own.
 //
 // It promises that a Grant follows from the identity alone. What the client says
 // about itself adds nothing to it, and no topic or filter it can choose makes it
@@ -17,34 +17,28 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
-// The profiles an organisation may have. The names are stored.
-const (
-	IoT2  = "iot-2" // devices, gateways and applications with the topics of the Watson IoT Platform
-	Plain = "plain" // users with rules of their own and topics of their choice
-	Home  = "home"  // users with a role, and the topics of Hemtjänst
-)
-
 // An Identity is an authenticated client, and what its rights follow from.
 type Identity struct {
 	Ref      auth.Ref
-	Attached []string    // of a gateway in an iot-2 organisation: "type:id" of every device attached to it
+	Attached []string    // of a gateway: "type:id" of every device attached to it
 	Register bool        // of a gateway: it may register devices
 	Renews   bool        // of a device or gateway: it came with a certificate, and may have the next one
-	Patterns []auth.Rule // of every user in a plain organisation, with templates
+	Patterns []auth.Rule // of every user and device of the organisation, with templates
 	Rules    []auth.Rule // of this user, with templates
 	Clients  []string    // of this user: the client identifiers that %c may stand for
-	Role     string      // of a user in a home organisation
-	Home     HomeOptions // of a home organisation
+	Role     string      // of a user, in Hemtjänst
+	Home     HomeOptions // of the organisation
 
-	AnyClient bool // of a plain organisation: %c stands for any client identifier
+	AnyClient bool // of the organisation: %c stands for any client identifier
 
-	Topics     *mapping.Table // of a plain or home organisation
+	Topics     *mapping.Table // of an organisation with topics of its own
+	Barred     *auth.Barred   // see auth.Spec
 	OwnDevices []string       // of a user: "type:id" of each mapped device with its name
 	OfDevices  bool           // of a user: it has registered devices, or has the name of an unmapped or deleted one
 
 	OfLoginService bool // of an unregistered client: it is treated as a user, whose Rules the service has given
 
-	Token *TokenLimits // of a client of a plain organisation with a signed token
+	Token *TokenLimits // of a client with a signed token
 
 	Parts []Part // the rights of an application or a person; any of them allows
 
@@ -56,25 +50,14 @@ type Identity struct {
 	Reused map[string]int64 // as in auth.Spec
 }
 
-// Grant returns what the client may do in its organisation, which has the given
-// profile. An identity that has no place in it is refused.
-func Grant(profile string, id Identity) (*auth.Grant, error) {
-	spec := auth.Spec{Ref: id.Ref, OrgLimits: id.OrgLimits, TypeLimits: id.TypeLimits, OwnLimits: id.OwnLimits, Schemas: id.Schemas}
-	var err error
-	switch profile {
-	case IoT2:
-		err = iot2(&spec, id)
-	case Plain:
-		err = plain(&spec, id)
-		if err == nil {
-			spec.Rules, err = id.limitByToken(id.withSys(spec.Rules))
-		}
-	case Home:
-		err = home(&spec, id)
-		spec.Rules = id.withSys(spec.Rules)
-	default:
-		err = errs.E(errs.Denied, "the organisation has an unknown profile")
+// Grant returns what the client may do in its organisation, which has these settings.
+// An identity that has no place in it is refused.
+func Grant(org Settings, id Identity) (*auth.Grant, error) {
+	if org.Check() != nil {
+		return nil, errs.E(errs.Denied, "the organisation has no valid settings for its topics")
 	}
+	spec := auth.Spec{Ref: id.Ref, OrgLimits: id.OrgLimits, TypeLimits: id.TypeLimits, OwnLimits: id.OwnLimits, Schemas: id.Schemas, Reused: id.Reused}
+	err := id.addTopics(&spec, org)
 	if err != nil {
 		return nil, err
 	}
@@ -82,10 +65,54 @@ func Grant(profile string, id Identity) (*auth.Grant, error) {
 	if err != nil {
 		return nil, err
 	}
-	id.serveAWS(&spec)
-	spec.Reused = id.Reused
-	spec.OrgGroups = profile != IoT2
+	kind := id.Ref.Principal.Kind
+	spec.OrgGroups = !org.Watson || kind == auth.User || kind == auth.External || kind == auth.Anonymous
+	if org.Watson && (kind == auth.Application || kind == auth.Person) {
+		if err := scale(&spec); err != nil {
+			return nil, err
+		}
+	}
 	return auth.NewGrant(spec), nil
+}
+
+// addTopics gives spec the rights of id on both kinds of topics.
+func (id Identity) addTopics(spec *auth.Spec, org Settings) error {
+	if !org.OwnTopics {
+		return iot2(spec, id)
+	}
+	standard := id.standardTopics(org)
+	own := id
+	own.Renews = id.Renews && !id.isStandardDevice(standard)
+	if err := own.addOwnTopics(spec, org); err != nil {
+		return err
+	}
+	if standard.Empty() {
+		return nil
+	}
+	return id.addStandard(spec, standard)
+}
+
+// addOwnTopics gives spec the rights of id on the organisation's own topics.
+func (id Identity) addOwnTopics(spec *auth.Spec, org Settings) error {
+	var err error
+	if org.Hemtjanst {
+		err = home(spec, id)
+	} else {
+		err = plain(spec, id)
+	}
+	if err != nil {
+		return err
+	}
+	spec.Rules, err = id.limitByToken(id.withSys(spec.Rules))
+	if err != nil {
+		return err
+	}
+	id.serveAWS(spec)
+	id.addMapped(spec)
+	if len(spec.Rules) > 0 && (!id.Barred.Empty() || len(id.Reused) > 0) {
+		spec.Barred, spec.Templates = id.Barred, id.Topics.GrantTemplates()
+	}
+	return nil
 }
 
 // alarmDetails returns all topics if id has alert:read for the whole organisation. Within groups, auth.DeviceRules say so.
@@ -115,20 +142,29 @@ func (id Identity) parts() []Part {
 	return id.Parts
 }
 
-// everything is Everything for who acts for a plain or home organisation, as far
-// as its rights go. There are no devices there to which they could be limited.
-func (id Identity) everything() []auth.Rule {
-	var b builder
-	var set rbac.Set
+// forAll returns the permissions that id has for the whole organisation.
+func (id Identity) forAll() (set rbac.Set) {
 	for _, x := range id.parts() {
 		if !x.Rights.Limited {
 			set |= x.Rights.Set
 		}
 	}
+	return set
+}
+
+// receivesEverything reports whether id may receive the topics that belong to no device, which carry events and commands alike.
+func (id Identity) receivesEverything() bool {
+	return id.forAll().Covers(rbac.Of(rbac.EventReceive, rbac.CommandReceive))
+}
+
+// everything returns the rules of an API key or a person for all of the organisation's own topics.
+func (id Identity) everything() []auth.Rule {
+	var b builder
+	set := id.forAll()
 	if set.Covers(rbac.Of(rbac.EventPublish, rbac.CommandPublish)) {
 		b.allow("#", auth.Publish)
 	}
-	if set.Covers(rbac.Of(rbac.EventReceive, rbac.CommandReceive)) {
+	if id.receivesEverything() {
 		b.allow("#", auth.Subscribe, auth.Receive)
 	}
 	return append(b.rules, id.awsRules(set)...)

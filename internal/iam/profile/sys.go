@@ -10,7 +10,7 @@ import (
 // sysReaders are the permissions that let an API key or a person read $SYS.
 var sysReaders = rbac.Of(rbac.MonitorReceive, rbac.LimitRead)
 
-// withSys returns the rules of id in a plain or home organisation, completed for $SYS. Its
+// withSys returns the rules of id, completed for $SYS. Its
 // statistics are about all clients, so devices and limited accounts get none. MQTT users
 // get what their rules say.
 func (id Identity) withSys(rules []auth.Rule) []auth.Rule {
@@ -20,14 +20,8 @@ func (id Identity) withSys(rules []auth.Rule) []auth.Rule {
 			return r.Action != auth.Publish && auth.IsSys(r.Filter.String())
 		})
 	case auth.Application, auth.Person:
-		var set rbac.Set
-		for _, x := range id.Parts {
-			if !x.Rights.Limited {
-				set |= x.Rights.Set
-			}
-		}
 		b := builder{rules: rules}
-		if set.Covers(sysReaders) {
+		if id.forAll().Covers(sysReaders) {
 			b.allow("$SYS/#", auth.Subscribe, auth.Receive)
 		}
 		return b.rules

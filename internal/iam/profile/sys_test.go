@@ -16,7 +16,7 @@ func TestDevicesGetNoSys(t *testing.T) {
 	rules := []auth.Rule{{Action: auth.Subscribe, Filter: filter}, {Action: auth.Receive, Filter: filter}}
 	for kind, name := range map[auth.Kind]string{auth.User: "ann", auth.Device: "plug:one", auth.Gateway: "hub:one"} {
 		ref := auth.Ref{Principal: auth.Principal{Org: "abc123", Kind: kind, ID: name}, Client: "one"}
-		g, err := profile.Grant(profile.Plain, profile.Identity{Ref: ref, Patterns: rules})
+		g, err := profile.Grant(profile.FirstSettings(profile.Plain), profile.Identity{Ref: ref, Patterns: rules})
 		require.OK(t, err)
 		want := kind == auth.User
 		if (g.AllowFilter(filter) == nil) != want || g.ReceivesAll(filter) != want {
@@ -28,7 +28,7 @@ func TestDevicesGetNoSys(t *testing.T) {
 func TestTokenLimitsSys(t *testing.T) {
 	id := identity(auth.Application, "a-abc123-0123456789", "a:abc123:app")
 	table{"$SYS/a": "$SYS/a"}.check(t, grant(t, profile.Plain, id), auth.Receive)
-	id.Token = &profile.TokenLimits{Rules: profile.Everything()}
+	id.Token = &profile.TokenLimits{Rules: everything()}
 	table{"a": "a", "$SYS/a": ""}.check(t, grant(t, profile.Plain, id), auth.Receive)
 }
 

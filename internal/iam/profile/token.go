@@ -19,6 +19,9 @@ type TokenLimits struct {
 	BindsClient bool // the token vouches for the client identifier
 }
 
+// narrows reports whether there are any limits. t may be nil.
+func (t *TokenLimits) narrows() bool { return t != nil && len(t.Rules)+len(t.ClaimedActions) > 0 }
+
 // maxIntersection bounds the rules that result from two lists.
 const maxIntersection = 4096
 

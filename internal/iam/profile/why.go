@@ -10,12 +10,13 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
-// Why says where a rule of id's grant comes from, for a person who asks why
+// Why says where the rule of a decision of id's grant comes from, for a person who asks why
 // something is allowed or refused.
-func Why(profile string, id Identity, r auth.Rule) string {
-	p := id.Ref.Principal
-	isDevice := p.Kind == auth.Device || p.Kind == auth.Gateway
+func Why(org Settings, id Identity, asked string, d auth.Decision) string {
+	p, r := id.Ref.Principal, d.Rule
 	switch mapped := whyMapped(id, r); {
+	case d.ByDevice:
+		return "its rights to the device that this topic belongs to"
 	case mapped != "":
 		return mapped
 	case p.Kind == auth.User && id.IsBackend() && slices.Contains(noShadows, r) && !slices.Contains(id.Rules, r):
@@ -25,9 +26,9 @@ func Why(profile string, id Identity, r auth.Rule) string {
 	case p.Kind == auth.External:
 		issuer, _, _ := strings.Cut(p.ID, ":")
 		return "the rules of the issuer " + issuer + "; a token's claims may allow less"
-	case p.Kind == auth.User && profile == Plain:
+	case p.Kind == auth.User && id.Role == "":
 		return whyPlain(id, r, p.ID)
-	case isDevice && profile != IoT2:
+	case id.isDevice() && !id.standardTopics(org).Has(asked):
 		_, device := p.TypeAndID()
 		return whyPlain(id, r, device)
 	case p.Kind == auth.User:
@@ -50,7 +51,7 @@ func whose(id Identity, r auth.Rule) string {
 		// Only the rules for this device need to be written out.
 		reached := one && x.Devices.Has(typ+":"+dev)
 		x.Devices = nameset.Union{nameset.Of(typ + ":" + dev)}
-		if r.Filter.String() == "#" || auth.IsAWS(r.Filter.String()) {
+		if r.Filter.String() == "#" && !x.Rights.Limited || auth.IsAWS(r.Filter.String()) {
 			b.rules = Identity{Ref: id.Ref, Parts: []Part{x}}.everything()
 		} else if x.Rights.Limited && one && !reached || onePart(&b, x) != nil {
 			continue
@@ -69,7 +70,9 @@ func whyPlain(id Identity, r auth.Rule, user string) string {
 	from := func(rules []auth.Rule) int {
 		for i := len(rules) - 1; i >= 0; i-- {
 			f, ok := fill(rules[i].Filter, user, client)
-			if ok && f.String() == r.Filter.String() && rules[i].ActionName() == r.ActionName() && rules[i].Deny == r.Deny {
+			// On the standard topics, a grant has only a part of a rule.
+			same := ok && (f == r.Filter || strings.HasPrefix(r.Filter.String(), "iot-2/") && f.Covers(r.Filter))
+			if same && rules[i].ActionName() == r.ActionName() && rules[i].Deny == r.Deny {
 				return i
 			}
 		}

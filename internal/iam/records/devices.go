@@ -26,6 +26,7 @@ type Device struct {
 	Created      time.Time
 	TokenVersion int            // counts the tokens it was given
 	Maker        auth.Principal // who made it known; zero: it was made before that was kept
+	Via          auth.Principal // who has last published for it on the topics of its mapping; zero: see Through
 	Details
 	// StatedMetadata is the owner's JSON object, once the device has reported another. Conditions see it. "": Metadata is the owner's.
 	StatedMetadata string
@@ -71,17 +72,18 @@ func (d Device) Affected() []auth.Principal {
 
 // DeviceColumns lists the columns of one device, in the order ScanRow reads them.
 const DeviceColumns = `org, type, id, class, gateway_type, gateway_id, registers, disabled, token_version, created_at,
-	info, metadata, extensions, alert, alert_at, updated_at, maker_kind, maker, stated_metadata`
+	info, metadata, extensions, alert, alert_at, updated_at, maker_kind, maker, stated_metadata, via_kind, via`
 
 // ScanRow reads the value from a database row, which must come from package sealed.
 func (d *Device) ScanRow(row store.Scanner) error {
-	var kind int64
+	var kind, viaKind int64
 	var gatewayType, gatewayID, info string
 	key := []any{&d.Org, &d.Type, &d.ID}
 	err := row.Scan(&d.Org, &d.Type, &d.ID, &d.Class, &gatewayType, &gatewayID,
 		&d.Registers, &d.Disabled, &d.TokenVersion, store.UnixTime(&d.Created),
 		sealed.DeviceInfo.Into(&info, key...), sealed.DeviceMetadata.Into(&d.Metadata, key...), sealed.DeviceExtensions.Into(&d.Extensions, key...),
-		&d.Alert, store.Time(&d.Alerted), store.Time(&d.Updated), &kind, &d.Maker.ID, sealed.DeviceStatedMetadata.Into(&d.StatedMetadata, key...))
+		&d.Alert, store.Time(&d.Alerted), store.Time(&d.Updated), &kind, &d.Maker.ID, sealed.DeviceStatedMetadata.Into(&d.StatedMetadata, key...),
+		&viaKind, &d.Via.ID)
 	if err != nil {
 		return err
 	}
@@ -90,6 +92,9 @@ func (d *Device) ScanRow(row store.Scanner) error {
 	}
 	if d.Maker.Kind = auth.Kind(kind); kind != 0 && d.Maker.Kind != auth.Person {
 		d.Maker.Org = d.Org
+	}
+	if viaKind != 0 {
+		d.Via.Org, d.Via.Kind = d.Org, auth.Kind(viaKind)
 	}
 	d.Info, err = parseInfo(info)
 	return err

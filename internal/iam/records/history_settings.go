@@ -11,7 +11,6 @@ import (
 // The row is created with the organisation. Package history interprets it.
 type HistorySettings struct {
 	Org     auth.OrgID
-	Profile string // the organisation's; it is only read
 	Enabled bool
 	Topics  string // one filter on each line
 	// MappedOnly says that without filters it records devices, and no other topics.
@@ -36,13 +35,13 @@ func (t *ThinnedHistory) fields() []any {
 }
 
 func (h *HistorySettings) fields() []any {
-	own := []any{&h.Org, &h.Profile, &h.Enabled, &h.Topics, &h.RawDays, &h.MinuteDays, &h.HourDays, &h.DayDays, &h.MappedOnly, &h.CheckAudit}
+	own := []any{&h.Org, &h.Enabled, &h.Topics, &h.RawDays, &h.MinuteDays, &h.HourDays, &h.DayDays, &h.MappedOnly, &h.CheckAudit}
 	return append(own, h.Thinned.fields()...)
 }
 
 // ReadHistorySettings returns the settings of one organisation, or with "" of all.
 func ReadHistorySettings(ctx context.Context, tx *store.Tx, only auth.OrgID) ([]HistorySettings, error) {
-	const q = `SELECT o.id, o.profile, COALESCE(h.enabled, FALSE), COALESCE(h.topics, ''),
+	const q = `SELECT o.id, COALESCE(h.enabled, FALSE), COALESCE(h.topics, ''),
 		COALESCE(h.raw_days, 0), COALESCE(h.minute_days, 0), COALESCE(h.hour_days, 0), COALESCE(h.day_days, 0), COALESCE(h.mapped_only, FALSE),
 		COALESCE(h.check_audit, FALSE), COALESCE(h.thinned_readings_before, 0), COALESCE(h.thinned_hours_before, 0),
 		COALESCE(h.thinned_numbers, 0), COALESCE(h.thinned_texts, 0)

@@ -52,6 +52,12 @@ func (l *Lock) ScanRow(row store.Scanner) error {
 	return row.Scan(&l.Org, &l.ID, &l.Kind, &l.Target, &l.Reason, &l.Maker, store.UnixTime(&l.Created), store.Time(&l.Expires))
 }
 
+// Device returns the device or gateway that l locks out, as TYPE:ID.
+func (l *Lock) Device() (string, bool) {
+	p, err := ParseWho(l.Target)
+	return p.ID, l.Kind == LockPrincipal && err == nil && (p.Kind == auth.Device || p.Kind == auth.Gateway)
+}
+
 // Check checks a new lock, and writes its target in the one way that is compared.
 func (l *Lock) Check(now time.Time) error {
 	var bad iam.Mistakes

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -30,41 +31,61 @@ func parseMapping(text string) (*mapping.Mapping, error) {
 // TypeMappings has the device types of an organisation, each with its mapping or nil.
 type TypeMappings = map[string]*mapping.Mapping
 
-// ReadMappings returns the types of one organisation or, with "", of all. It leaves out
-// iot-2 organisations, whose topics are fixed.
-func ReadMappings(ctx context.Context, tx *store.Tx, only auth.OrgID) (map[auth.OrgID]TypeMappings, error) {
+// ReadTableSpecs returns the topics of one organisation or, with "", of all, without their decoders. With Watson's
+// conventions it lists only the types with a mapping, so that other types come and go without changing the table.
+func ReadTableSpecs(ctx context.Context, tx *store.Tx, only auth.OrgID) (map[auth.OrgID]mapping.TableSpec, error) {
 	type row struct {
-		org          auth.OrgID
-		typ, mapping string
+		org                        auth.OrgID
+		watson, ownTopics, ownOnly bool
+		typ, mapping               string
 	}
-	q, args := `SELECT t.org, t.id, t.mapping FROM org o JOIN device_type t ON t.org = o.id WHERE o.profile <> $1`, []any{ProfileIoT2}
+	q := `SELECT o.id, o.watson, o.own_topics, COALESCE(t.own_topics_only, FALSE), COALESCE(t.id, ''), COALESCE(t.mapping, '')
+		FROM org o LEFT JOIN device_type t ON t.org = o.id AND (NOT o.watson OR t.mapping <> '')`
+	var args []any
 	if only != "" {
-		q, args = q+` AND o.id = $2`, append(args, only)
+		q, args = q+` WHERE o.id = $1`, []any{only}
 	}
-	rows, err := store.Collect(ctx, tx, func(r *row) []any { return []any{&r.org, &r.typ, &r.mapping} }, q, args...)
+	fields := func(r *row) []any { return []any{&r.org, &r.watson, &r.ownTopics, &r.ownOnly, &r.typ, &r.mapping} }
+	rows, err := store.Collect(ctx, tx, fields, q, args...)
 	if err != nil {
 		return nil, errs.While("read mappings", err)
 	}
-	all := map[auth.OrgID]TypeMappings{}
+	all := map[auth.OrgID]mapping.TableSpec{}
 	for _, r := range rows {
-		if all[r.org] == nil {
-			all[r.org] = TypeMappings{}
+		spec, known := all[r.org]
+		if !known {
+			spec = mapping.TableSpec{Watson: r.watson, OwnTopics: r.ownTopics, Types: TypeMappings{}}
 		}
-		all[r.org][r.typ], err = parseMapping(r.mapping)
-		if err != nil {
-			return nil, err
+		if r.typ != "" {
+			spec.Types[r.typ], err = parseMapping(r.mapping)
+			if err != nil {
+				return nil, err
+			}
 		}
+		if r.typ != "" && !r.watson && !r.ownOnly {
+			spec.Standard = append(spec.Standard, r.typ)
+		}
+		all[r.org] = spec
 	}
 	return all, nil
 }
 
+// ReadTableSpec is ReadTableSpecs for one organisation, which must exist.
+func ReadTableSpec(ctx context.Context, tx *store.Tx, org auth.OrgID) (mapping.TableSpec, error) {
+	if org == "" {
+		return mapping.TableSpec{}, iam.NoOrg(org)
+	}
+	all, err := ReadTableSpecs(ctx, tx, org)
+	spec, found := all[org]
+	if err == nil && !found {
+		err = iam.NoOrg(org)
+	}
+	return spec, err
+}
+
 // ReadTopics returns the table that says which device each topic of an organisation belongs to.
 func ReadTopics(ctx context.Context, tx *store.Tx, org auth.OrgID) (*mapping.Table, error) {
-	o, err := ReadOrg(ctx, tx, org)
-	if err != nil {
-		return nil, err
-	}
-	all, err := ReadMappings(ctx, tx, org)
+	spec, err := ReadTableSpec(ctx, tx, org)
 	if err != nil {
 		return nil, err
 	}
@@ -72,19 +93,16 @@ func ReadTopics(ctx context.Context, tx *store.Tx, org auth.OrgID) (*mapping.Tab
 	if err != nil {
 		return nil, err
 	}
-	table, err := TopicsOf(o.Profile, all[org])
+	table, err := spec.Table()
 	return table.WithDecoders(decoders[org]), err
-}
-
-// TopicsOf returns the table of an organisation with a profile and some types.
-func TopicsOf(profile string, types TypeMappings) (*mapping.Table, error) {
-	if profile == ProfileIoT2 {
-		return mapping.Watson, nil
-	}
-	return mapping.NewTable(types)
 }
 
 // UserExists reports whether the organisation has an MQTT user with this name.
 func UserExists(ctx context.Context, tx *store.Tx, org auth.OrgID, name string) (bool, error) {
 	return exists(ctx, tx, `SELECT 1 FROM mqtt_user WHERE org = $1 AND name = $2`, org, name)
+}
+
+// HasMapping reports whether a device type exists and has a mapping. Any client with topic rules may then act for its devices.
+func HasMapping(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string) (bool, error) {
+	return exists(ctx, tx, `SELECT 1 FROM device_type WHERE org = $1 AND id = $2 AND mapping <> ''`, org, typ)
 }

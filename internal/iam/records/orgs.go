@@ -2,6 +2,7 @@ package records
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -11,20 +12,26 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// The profiles: which topics the clients of an organisation use.
+// The profiles, which name the first TopicSettings of an organisation.
 const (
-	ProfileIoT2  = profile.IoT2  // devices, gateways and applications
-	ProfilePlain = profile.Plain // plain MQTT users with rules
+	ProfileIoT2  = profile.IoT2
+	ProfilePlain = profile.Plain
+	ProfileHome  = profile.Home
 )
+
+// TopicSettings are the choices of an organisation about its topics.
+type TopicSettings = profile.Settings
 
 // An Org is an organisation.
 type Org struct {
 	ID       auth.OrgID // generated when empty
 	Name     string     // for people; the id when empty
-	Profile  string     // ProfileIoT2 when empty; never changes
+	Profile  string     // with which it was created, ProfileIoT2 when empty; ask TopicSettings instead
 	Disabled bool       // nobody of it may connect
-	Home     HomeOptions
 	Created  time.Time
+
+	TopicSettings             // those of the Profile when zero
+	Home          HomeOptions // of Hemtjänst
 
 	SecondFactor bool // its members need one
 	AnyClient    bool // %c in its rules stands for any client id, as in Mosquitto
@@ -36,12 +43,13 @@ type Org struct {
 
 // OrgColumns lists the columns of one organisation, in the order ScanRow reads them.
 const OrgColumns = `id, name, profile, disabled, created_at, home_anonymous, home_prefix, home_v0, second_factor, any_client, restoring <> '',
-	partitions, partition_pattern`
+	partitions, partition_pattern, watson, own_topics, hemtjanst`
 
 // ScanRow reads the value from a database row.
 func (o *Org) ScanRow(row store.Scanner) error {
 	return row.Scan(&o.ID, &o.Name, &o.Profile, &o.Disabled, store.UnixTime(&o.Created),
-		&o.Home.Anonymous, &o.Home.Prefix, &o.Home.V0, &o.SecondFactor, &o.AnyClient, &o.Restoring, &o.Partitions, &o.PartitionBy)
+		&o.Home.Anonymous, &o.Home.Prefix, &o.Home.V0, &o.SecondFactor, &o.AnyClient, &o.Restoring, &o.Partitions, &o.PartitionBy,
+		&o.Watson, &o.OwnTopics, &o.Hemtjanst)
 }
 
 // Check reports what is wrong with the value.
@@ -57,17 +65,19 @@ func (o Org) Check() error {
 	default:
 		bad.Add(errs.E(errs.Invalid, "profile must be %q, %q or %q, is %q", ProfileIoT2, ProfilePlain, ProfileHome, o.Profile))
 	}
-	bad.Add(o.CheckHome())
 	return bad.Err()
 }
 
 // Detail describes a new organisation for the audit record.
 func (o Org) Detail() map[string]any {
 	d := map[string]any{"name": o.Name, "profile": o.Profile}
+	if o.TopicSettings != profile.FirstSettings(o.Profile) {
+		maps.Copy(d, TopicsDetail(o.TopicSettings))
+	}
 	if o.Partitions > 1 {
 		d["partitions"], d["partition_by"] = o.Partitions, o.PartitionBy
 	}
-	if o.Profile == ProfileHome {
+	if o.Hemtjanst {
 		d["anonymous"], d["prefix"], d["v0"] = o.Home.Anonymous, o.Home.Prefix, o.Home.V0
 	}
 	return d
@@ -79,28 +89,21 @@ func ReadOrg(ctx context.Context, tx *store.Tx, id auth.OrgID) (Org, error) {
 	return iam.One[Org](tx.QueryRowContext(ctx, q, id), iam.NoOrg(id))
 }
 
-// ProfileHome is for users with a role and the topics of Hemtjänst.
-const ProfileHome = profile.Home
+// TopicsDetail describes settings for an audit record.
+func TopicsDetail(s TopicSettings) map[string]any {
+	return map[string]any{"watson": s.Watson, "own_topics": s.OwnTopics, "hemtjanst": s.Hemtjanst}
+}
 
-// HomeOptions are what an organisation with the home profile chooses.
+// HomeOptions are what an organisation with Hemtjänst chooses.
 type HomeOptions = profile.HomeOptions
 
 // CheckHome checks the options that o begins with.
 func (o Org) CheckHome() error {
 	switch {
-	case o.Profile != ProfileHome && o.Home != HomeOptions{}:
-		return errs.E(errs.Invalid, "anonymous, prefix and v0 are for organisations with profile %q", ProfileHome)
+	case !o.Hemtjanst && o.Home != HomeOptions{}:
+		return errs.E(errs.Invalid, "anonymous, prefix and v0 are options of Hemtjänst; give the profile %q", ProfileHome)
 	case o.Home.Prefix && o.Home.Anonymous:
 		return errs.E(errs.Invalid, "an organisation with prefixed topics cannot accept anonymous clients")
-	}
-	return nil
-}
-
-// hasUsers checks that o has users at all.
-func (o Org) hasUsers() error {
-	if o.Profile != ProfilePlain {
-		return errs.E(errs.Invalid, "organisation %q has profile %q; plain users need one with profile %q",
-			string(o.ID), o.Profile, ProfilePlain)
 	}
 	return nil
 }

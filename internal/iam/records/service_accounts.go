@@ -24,7 +24,8 @@ type Service struct {
 	Disabled    bool
 	Created     time.Time
 
-	KeepsLimit bool // a change does not name Limited and Groups
+	KeepsLimit       bool // a change does not name Limited and Groups
+	KeepsDescription bool // nor the description
 }
 
 // ServiceColumns lists the columns of one service, in the order ScanRow reads them.

@@ -30,7 +30,8 @@ type Team struct {
 	Created     time.Time
 	Members     int // how many it has; in a list only
 
-	KeepsLimit bool // a change does not name Limited and Groups
+	KeepsLimit       bool // a change does not name Limited and Groups
+	KeepsDescription bool // nor the description
 }
 
 // TeamColumns lists the columns of one team, in the order ScanRow reads them.

@@ -19,6 +19,8 @@ type Tombstone struct {
 	Pending int64 // changes that the message store and the history have yet to follow
 	// HandedOver, unless 0, makes this the tombstone of a Handover with this date.
 	HandedOver int64 `cbor:",omitempty"`
+	// KeptOut says that only a person or an API key can create the next device with the id.
+	KeptOut bool `cbor:",omitempty"`
 }
 
 // FormerName returns a name that no other device ever has, such as pump:b~20260301T080000.000.
@@ -63,6 +65,9 @@ func (l Lineage) Named(name string) (Tombstone, bool) {
 	return Tombstone{}, false
 }
 
+// KeepsOut reports whether the id is that of a deleted device which must not register itself again.
+func (l Lineage) KeepsOut() bool { return l.Last().KeptOut && l.Last().Reused == 0 }
+
 // Last returns the device that was deleted last, or the zero value.
 func (l Lineage) Last() Tombstone {
 	if len(l) == 0 {
@@ -73,9 +78,9 @@ func (l Lineage) Last() Tombstone {
 
 // ReadTombstones reads the tombstones of the organisation $1. rest is appended to that condition.
 func ReadTombstones(ctx context.Context, tx *store.Tx, rest string, args ...any) ([]Tombstone, error) {
-	const q = `SELECT source, deleted_at, reused_at, erased_at > 0, pending, handed_at FROM device_tombstone WHERE org = $1 `
+	const q = `SELECT source, deleted_at, reused_at, erased_at > 0, pending, handed_at, kept_out FROM device_tombstone WHERE org = $1 `
 	fields := func(t *Tombstone) []any {
-		return []any{&t.Source, &t.Deleted, &t.Reused, &t.Erased, &t.Pending, &t.HandedOver}
+		return []any{&t.Source, &t.Deleted, &t.Reused, &t.Erased, &t.Pending, &t.HandedOver, &t.KeptOut}
 	}
 	all, err := store.Collect(ctx, tx, fields, q+rest, args...)
 	return all, errs.While("read deleted devices", err)

@@ -31,17 +31,19 @@ type DeviceType struct {
 	Details
 
 	Mapping *mapping.Mapping // how its devices appear on topics of their own; nil: they do not
+	// OwnTopicsOnly leaves the topics below iot-2/type/ID/ to the topic rules. It has no effect with TopicSettings.Watson.
+	OwnTopicsOnly bool
 }
 
 // TypeColumns lists the columns of one device type, in the order ScanRow reads them.
-const TypeColumns = `org, id, class, description, created_at, certificate_hours, info, metadata, updated_at, mapping`
+const TypeColumns = `org, id, class, description, created_at, certificate_hours, info, metadata, updated_at, mapping, own_topics_only`
 
 // ScanRow reads the value from a database row, which must come from package sealed.
 func (t *DeviceType) ScanRow(row store.Scanner) error {
 	var info, mapped string
 	err := row.Scan(&t.Org, &t.ID, &t.Class, &t.Description, store.UnixTime(&t.Created),
 		&t.CertificateHours, sealed.TypeInfo.Into(&info, &t.Org, &t.ID), sealed.TypeMetadata.Into(&t.Metadata, &t.Org, &t.ID),
-		store.Time(&t.Updated), &mapped)
+		store.Time(&t.Updated), &mapped, &t.OwnTopicsOnly)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -14,7 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// A User is an MQTT user of an organisation with the plain or the home profile.
+// A User is an MQTT user.
 // It connects with any client id, and with its password or a certificate that names it.
 type User struct {
 	Org      auth.OrgID
@@ -26,6 +27,8 @@ type User struct {
 	// Clients are the client identifiers that %c may stand for, of which each
 	// belongs to one user at most; nil at creation: the user's name, but in a home.
 	Clients []string
+	// DefaultRules says that nobody has chosen Rules, so that they follow the organisation's. See DefaultRules.
+	DefaultRules bool
 	// Imported says that the user has not connected yet since its password was
 	// imported.
 	Imported bool
@@ -54,6 +57,16 @@ const (
 // Everything is what a user may do unless told otherwise.
 func Everything() []Rule {
 	return []Rule{{Action: "publish", Filter: "#"}, {Action: "subscribe", Filter: "#"}, {Action: "receive", Filter: "#"}}
+}
+
+// DefaultRules returns the rules of a user for whom nobody has chosen any, given those of its organisation. It may use all
+// topics that those do not deny, until one of them allows something. From then on it has no rules of its own, and ok is false.
+func DefaultRules(ofOrg []Rule) (rules []Rule, ok bool) {
+	rules = append(Everything(), ofOrg...)
+	if len(rules) > MaxRules || slices.ContainsFunc(ofOrg, func(r Rule) bool { return !r.Deny }) {
+		return nil, false
+	}
+	return rules, true
 }
 
 // Parse checks rule number n and returns it as the broker knows it.
@@ -113,13 +126,13 @@ func (u User) Principal() auth.Principal {
 }
 
 // UserColumns lists the columns of one user, in the order ScanRow reads them.
-const UserColumns = `org, name, disabled, role, rules, created_at, imported IS NOT NULL, require_certificate`
+const UserColumns = `org, name, disabled, role, rules, created_at, imported IS NOT NULL, require_certificate, default_rules`
 
 // ScanRow reads the value from a database row.
 func (u *User) ScanRow(row store.Scanner) error {
 	var rules string
 	if err := row.Scan(&u.Org, &u.Name, &u.Disabled, &u.Role, &rules,
-		store.UnixTime(&u.Created), &u.Imported, &u.RequireCertificate); err != nil {
+		store.UnixTime(&u.Created), &u.Imported, &u.RequireCertificate, &u.DefaultRules); err != nil {
 		return err
 	}
 	return DecodeRules(rules, &u.Rules)
@@ -155,16 +168,18 @@ func CheckHomeRules(rules []Rule) error {
 	return profile.CheckHomeRules(parsed)
 }
 
-// Settle checks a new user against the profile of its organisation, and
-// completes it.
+// Settle checks a new user against the settings of its organisation, and completes it.
 func (u *User) Settle(ctx context.Context, tx *store.Tx) error {
 	o, err := ReadOrg(ctx, tx, u.Org)
 	if err != nil {
 		return err
 	}
-	if o.Profile == ProfileHome {
+	if u.Role != "" {
+		if !o.Hemtjanst {
+			return errs.E(errs.Invalid, "role: roles belong to Hemtjänst; leave it out, or run: keepmq org set --hemtjanst")
+		}
 		if len(u.Clients) > 0 {
-			return errs.E(errs.Invalid, "a user of an organisation with profile %q has a role, and no client ids", ProfileHome)
+			return errs.E(errs.Invalid, "a user with a role has no client ids")
 		}
 		var bad iam.Mistakes
 		bad.Add(CheckHomeRules(u.Rules))
@@ -173,15 +188,18 @@ func (u *User) Settle(ctx context.Context, tx *store.Tx) error {
 		bad.Add(iam.CheckHomeUserName(u.Name))
 		return bad.Err()
 	}
-	if u.Role != "" {
-		return errs.E(errs.Invalid, "roles are for users of organisations with profile %q", ProfileHome)
-	}
 	patterns, err := ReadOrgRules(ctx, tx, u.Org)
 	if err != nil {
 		return err
 	}
-	if len(u.Rules)+len(patterns) == 0 {
-		u.Rules = Everything()
+	u.DefaultRules = false
+	switch {
+	case len(u.Rules) > 0:
+	case o.Hemtjanst && o.Home.V0: // any topic may then be the value of somebody's device
+		u.Rules = []Rule{}
+		iam.Warn(ctx, tx, "with version 0 of Hemtjänst, a user without a role has only the topics of its rules and of the organisation's")
+	default:
+		u.Rules, u.DefaultRules = DefaultRules(patterns)
 	}
 	if u.Clients == nil && profile.Harmless(u.Name) && len(u.Name) <= MaxClientID {
 		u.Clients = []string{u.Name}
@@ -189,13 +207,10 @@ func (u *User) Settle(ctx context.Context, tx *store.Tx) error {
 	return nil
 }
 
-// ReadOrgRules returns the rules of a plain organisation.
+// ReadOrgRules returns the rules for all users and devices of an organisation.
 func ReadOrgRules(ctx context.Context, tx *store.Tx, org auth.OrgID) ([]Rule, error) {
-	o, err := ReadOrg(ctx, tx, org)
+	_, err := ReadOrg(ctx, tx, org)
 	if err != nil {
-		return nil, err
-	}
-	if err := o.hasUsers(); err != nil {
 		return nil, err
 	}
 	var text string

@@ -24,7 +24,7 @@ const (
 	RefusedCertificate RefusalClass = "certificate"  // it was revoked, or is another's
 	RefusedDisabled    RefusalClass = "disabled"     // who is good, and disabled
 	RefusedRights      RefusalClass = "rights"       // who is good, and has no rights or no place here
-	RefusedRule        RefusalClass = "rule"         // a lock says no, or the rules of the organisation's profile
+	RefusedRule        RefusalClass = "rule"         // a lock says no, or the organisation's rules
 	RefusedNetwork     RefusalClass = "network"      // the network rules say no
 	RefusedPolicy      RefusalClass = "policy"       // the connection policy asks for more
 	RefusedMalformed   RefusalClass = "malformed"    // a CONNECT that is none, or names nobody

@@ -31,6 +31,6 @@ func InsertCertified(ctx context.Context, r *Service, tx *store.Tx, p auth.Princ
 	if err := u.Settle(ctx, tx); err != nil {
 		return err
 	}
-	u.Rules = []records.Rule{}
+	u.Rules, u.DefaultRules = []records.Rule{}, false
 	return r.storeUser(ctx, tx, &u, tokens.Fresh{Token: tokens.NewToken()})
 }

@@ -28,7 +28,7 @@ func (r *Service) SetUserRole(ctx context.Context, a iam.Actor, org auth.OrgID, 
 			return iam.Effect{}, err
 		}
 		if u.Role == "" {
-			return iam.Effect{}, errs.E(errs.Invalid, "user %q is not of an organisation with profile %q: it has rules, and no role", name, records.ProfileHome)
+			return iam.Effect{}, errs.E(errs.Invalid, "user %q has topic rules, and no role in Hemtjänst; create another user with a role", name)
 		}
 		_, err = tx.ExecContext(ctx, `UPDATE mqtt_user SET role = $3 WHERE org = $1 AND name = $2`, org, name, role)
 		return iam.Effect{Org: org, Action: "user.role", Target: name, Affected: []auth.Principal{u.Principal()},

@@ -2,6 +2,7 @@ package users
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -56,10 +57,49 @@ func (r *Service) ChangeOrgRules(ctx context.Context, a iam.Actor, org auth.OrgI
 		if err != nil {
 			return iam.Effect{}, err
 		}
-		_, err = tx.ExecContext(ctx, `UPDATE org SET rules = $2 WHERE id = $1`, org, text)
-		return iam.Effect{Org: org, Action: "org.rules", Target: string(org), Affected: []auth.Principal{{Org: org}},
-			Detail: map[string]any{"before": records.DescribeRules(before), "rules": records.DescribeRules(rules)}}, errs.While("update rules", err)
+		e := iam.Effect{Org: org, Action: "org.rules", Target: string(org), Affected: []auth.Principal{{Org: org}},
+			Detail: map[string]any{"before": records.DescribeRules(before), "rules": records.DescribeRules(rules)}}
+		if len(rules) > 0 {
+			if err := records.UseOwnTopics(ctx, tx, &e); err != nil {
+				return e, err
+			}
+		}
+		if err := followOrgRules(ctx, tx, &e, rules); err != nil {
+			return e, err
+		}
+		return e, errs.While("update rules", store.Exec(ctx, tx, `UPDATE org SET rules = $2 WHERE id = $1`, org, text))
 	})
+}
+
+// followOrgRules gives the users for whom nobody has chosen rules those that follow from their organisation's.
+// Once that has allowed something they have none for good, so that removing its last rule opens nothing.
+func followOrgRules(ctx context.Context, tx *store.Tx, e *iam.Effect, ofOrg []records.Rule) error {
+	rules, stillDefault := records.DefaultRules(ofOrg)
+	text, err := json.Marshal(rules)
+	if err != nil {
+		return errs.While("encode rules", err)
+	}
+	if !stillDefault {
+		if err := warnOfDefaultUsers(ctx, tx, e.Org); err != nil {
+			return err
+		}
+	}
+	const q = `UPDATE mqtt_user SET rules = $2, default_rules = $3 WHERE org = $1 AND default_rules AND rules <> $2`
+	changed, err := store.Affected(ctx, tx, q, e.Org, string(text), stillDefault)
+	if changed > 0 {
+		e.AddDetail("users_with_default_rules", changed)
+	}
+	return errs.While("update the users' default rules", err)
+}
+
+// warnOfDefaultUsers names the first users that are about to lose their default rules.
+func warnOfDefaultUsers(ctx context.Context, tx *store.Tx, org auth.OrgID) error {
+	names, err := store.Column[string](ctx, tx, `SELECT name FROM mqtt_user WHERE org = $1 AND default_rules ORDER BY name LIMIT 10`, org)
+	if len(names) > 0 {
+		iam.Warn(ctx, tx, "users without rules of their own, such as %s, had all topics and now have only these; "+
+			"to give one more, run: keepmq user set NAME --rule RULE", strings.Join(names, ", "))
+	}
+	return errs.While("list the users with default rules", err)
 }
 
 // checkClients checks the client identifiers of a user, which take the place of
@@ -132,7 +172,7 @@ func (r *Service) SetAnyClient(ctx context.Context, a iam.Actor, org auth.OrgID,
 	return r.core.Change(ctx, a, func(tx *store.Tx) (iam.Effect, error) {
 		e := iam.Effect{Org: org, Action: "org.any-client-id", Target: string(org), Affected: []auth.Principal{{Org: org}},
 			Detail: map[string]any{"any_client_id": anyClient}}
-		if _, err := records.ReadOrgRules(ctx, tx, org); err != nil { // only a plain organisation has rules
+		if _, err := records.ReadOrgRules(ctx, tx, org); err != nil {
 			return e, err
 		}
 		_, err := tx.ExecContext(ctx, `UPDATE org SET any_client = $2 WHERE id = $1`, org, anyClient)

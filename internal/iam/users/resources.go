@@ -19,8 +19,8 @@ var Resources = []resource.Resource{{
 		user.upgrade`,
 	Opens: []resource.Opening{{Kind: "user", Actions: "user.create user.rotate", Containment: resource.OwnSteps}},
 	Decisions: []decision.Rule{
-		{Table: "mqtt_user", Key: "name", Identity: "uid", Follow: decision.Token + " imported role rules", Restrict: "disabled require_certificate",
-			Deleted: decision.Disable, Noun: "MQTT user"},
+		{Table: "mqtt_user", Key: "name", Identity: "uid", Follow: decision.Token + " imported role rules default_rules",
+			Restrict: "disabled require_certificate", Deleted: decision.Disable, Noun: "MQTT user"},
 	},
 	Tables: resource.Tables{Org: "mqtt_client mqtt_user"},
 	References: []resource.Reference{
@@ -45,7 +45,7 @@ var Resources = []resource.Resource{{
 	Routes:  "org/rules /cloudmqtt/api/acl",
 	Actions: "org.any-client-id org.rules",
 	Export: []resource.Part{
-		{Name: "topic-rules", Path: "/rules", Profile: "plain", Needs: []string{"rules"}},
+		{Name: "topic-rules", Path: "/rules", Needs: []string{"rules"}},
 		{Name: "client-id-rule", Path: "/rules/client-ids"},
 	},
 	Import: []resource.Step{
@@ -56,9 +56,9 @@ var Resources = []resource.Resource{{
 			Apply: resource.Send(http.MethodPut, "/rules/client-ids", resource.As[client.ClientIDRule])},
 	},
 	Config: []resource.Section{
-		{Name: "topic_rules", Path: "/rules", Value: "rules", Profile: "plain", Phase: resource.Rules, Permission: "rule:write",
+		{Name: "topic_rules", Path: "/rules", Value: "rules", Phase: resource.Rules, Permission: "rule:write",
 			Impact: ruleImpact("/rules/client-ids", "any")},
-		{Name: "any_client_id", Path: "/rules/client-ids", Value: "any", Profile: "plain", Phase: resource.Rules, Permission: "rule:write",
+		{Name: "any_client_id", Path: "/rules/client-ids", Value: "any", Phase: resource.Rules, Permission: "rule:write",
 			Impact: ruleImpact("/rules", "rules")},
 	},
 }}
@@ -70,6 +70,9 @@ func importUser(ctx context.Context, im resource.Importer, user resource.Object)
 	}
 	if im.Target().Anonymised {
 		delete(request, "metadata")
+	}
+	if user.Is("default_rules") {
+		request = request.With("rules", []resource.Object{})
 	}
 	var made resource.Object
 	if err := im.Call(ctx, http.MethodPost, "/users", request, &made); err != nil {

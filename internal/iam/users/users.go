@@ -20,8 +20,7 @@ import (
 )
 
 // CreateUser creates a user and returns the password, which is never shown
-// again. Without rules of its own, those of the organisation hold for it or, if
-// there are none, it may do everything.
+// again. Without rules of its own, it has records.DefaultRules.
 func (r *Service) CreateUser(ctx context.Context, a iam.Actor, u records.User) (records.User, secret.String, error) {
 	return r.createUser(ctx, a, u, func() (tokens.Fresh, error) { return r.tokens.NewFresh(u.Principal()) })
 }
@@ -65,6 +64,9 @@ func (r *Service) createUser(ctx context.Context, a iam.Actor, u records.User, m
 			return e, err
 		}
 		if err := r.insertUser(ctx, tx, &made, f); err != nil {
+			return e, err
+		}
+		if err := records.UseOwnTopics(ctx, tx, &e); err != nil {
 			return e, err
 		}
 		e.AddDetail("rules", records.DescribeRules(made.Rules))
@@ -120,10 +122,10 @@ func (r *Service) storeUser(ctx context.Context, tx *store.Tx, u *records.User, 
 		return fmt.Errorf("encode rules: %w", err)
 	}
 	uid := tokens.NewUID()
-	const q = `INSERT INTO mqtt_user (org, name, uid, token_hash, token_version, rules, created_at, token_at, scram, role, imported, require_certificate)
-		VALUES ($1, $2, $3, $4, 1, $5, $6, $6, $7, $8, $9, $10)`
+	const q = `INSERT INTO mqtt_user (org, name, uid, token_hash, token_version, rules, created_at, token_at, scram, role, imported, require_certificate,
+		default_rules) VALUES ($1, $2, $3, $4, 1, $5, $6, $6, $7, $8, $9, $10, $11)`
 	_, err = tx.ExecContext(ctx, q, u.Org, u.Name, uid, tokens.HashToken(r.core.Ring, u.Principal(), f.Token),
-		string(rules), u.Created.UnixMicro(), iam.OrNull(f.Scram), u.Role, iam.OrNull(f.Imported), u.RequireCertificate)
+		string(rules), u.Created.UnixMicro(), iam.OrNull(f.Scram), u.Role, iam.OrNull(f.Imported), u.RequireCertificate, u.DefaultRules)
 	if store.IsUnique(err) {
 		return errs.E(errs.Conflict, "user %q exists", u.Name)
 	}
@@ -238,7 +240,7 @@ func (r *Service) ChangeUserRules(ctx context.Context, a iam.Actor, org auth.Org
 		}
 		e := iam.Effect{Org: org, Action: "user.rules", Target: name, Affected: []auth.Principal{u.Principal()},
 			Detail: map[string]any{"before": records.DescribeRules(u.Rules), "rules": records.DescribeRules(rules)}}
-		_, err = tx.ExecContext(ctx, `UPDATE mqtt_user SET rules = $3 WHERE org = $1 AND name = $2`, org, name, text)
+		_, err = tx.ExecContext(ctx, `UPDATE mqtt_user SET rules = $3, default_rules = FALSE WHERE org = $1 AND name = $2`, org, name, text)
 		return e, errs.While("update rules", err)
 	})
 }

@@ -29,13 +29,13 @@ func (r *Service) anonymousAccount(ctx context.Context, p auth.Principal) (*acce
 		if err != nil {
 			return refusals.Nobody(err)
 		}
-		a.Profile, a.Disabled, a.Home = o.Profile, o.Disabled, o.Home
+		a.Settings, a.Disabled, a.Home = o.TopicSettings, o.Disabled, o.Home
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	if a.Profile != records.ProfileHome || !a.Home.Anonymous {
+	if !a.Settings.Hemtjanst || !a.Home.Anonymous {
 		return nil, refusals.ErrNotAnonymous
 	}
 	return a, nil

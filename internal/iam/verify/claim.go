@@ -84,7 +84,7 @@ func claimDevice(c auth.Credentials, d *hostnames.Directory, by *authorities.Sig
 	return cl, nil
 }
 
-var errNotOwnID = errors.New("in an iot-2 organisation, the client id must name the certificate's device, as d:ORG:TYPE:ID")
+var errNotOwnID = errors.New("the client id must name the certificate's device, as d:ORG:TYPE:ID")
 
 func claimOf(c auth.Credentials, d *hostnames.Directory, host auth.OrgID, by *authorities.Signer) (records.Claim, error) {
 	if by != nil && by.Identity.IsName() {
@@ -114,7 +114,7 @@ func claimOf(c auth.Credentials, d *hostnames.Directory, host auth.OrgID, by *au
 	switch {
 	case c.HasPassword || c.Certificate != nil:
 		return cl, errNoUserName
-	case c.UnknownCertificate && d.Profiles[org] != records.ProfileHome:
+	case c.UnknownCertificate && !d.Orgs[org].Hemtjanst:
 		return cl, refusals.ErrUnknownCert
 	}
 	return cl, nil

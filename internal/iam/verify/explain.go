@@ -70,7 +70,7 @@ func (r *Service) someone(ctx context.Context, p auth.Principal) (*access.Accoun
 			if !held.Holds {
 				return missing
 			}
-			acc = &access.Account{Principal: p, Profile: o.Profile, Disabled: o.Disabled, Home: o.Home, Parts: held.Parts}
+			acc = &access.Account{Principal: p, Settings: o.TopicSettings, Disabled: o.Disabled, Home: o.Home, Parts: held.Parts}
 			return nil
 		})
 		if err != nil {
@@ -112,11 +112,14 @@ func (r *Service) explain(ctx context.Context, acc *access.Account, q Question) 
 		e.Reason = "this statistic belongs to the server, so no rule can allow this"
 	case d.Unserved != "":
 		e.Reason = d.Unserved
+	case d.ByDevice:
+		e.Source = profile.Why(acc.Settings, id, e.Topic, d)
+		e.Reason = "allowed by " + e.Source
 	case d.Rule.Filter.String() == "":
-		e.Reason = profile.WhyNoRule(acc.Profile, id)
+		e.Reason = profile.WhyNoRule(acc.Settings, id, e.Topic)
 	default:
 		e.Rule = records.DescribeRules([]records.Rule{{Action: d.Rule.ActionName(), Filter: d.Rule.Filter.String(), Deny: d.Rule.Deny}})[0]
-		e.Source = profile.Why(acc.Profile, id, d.Rule)
+		e.Source = profile.Why(acc.Settings, id, e.Topic, d)
 		e.Reason = map[bool]string{true: "allowed by ", false: "refused by "}[d.Allowed] + e.Source
 	}
 	if note := profile.WhoseShadows(id, e.Topic); note != "" && d.Allowed {

@@ -30,7 +30,7 @@ func (r *Service) identify(ctx context.Context, cl records.Claim) (records.Claim
 		return cl, err
 	}
 	if by == nil && !d.HasUsers(org) {
-		return cl, nil // with a token, a device of an iot-2 organisation needs its client id
+		return cl, nil // with a token, a device then needs its client id
 	}
 	found, err := store.Read(iam.ForOrg(ctx, org), r.core.DB, func(tx *store.Tx) ([]auth.Principal, error) {
 		return records.Named(ctx, tx, org, cl.Name)

@@ -60,7 +60,7 @@ func (r *Service) loginServiceFor(ctx context.Context, cl records.Claim) (*login
 	if err != nil {
 		return nil, err
 	}
-	if d.Profiles[cl.Principal.Org] != records.ProfilePlain || hasOurCredential(cl, d) {
+	if !d.HasUsers(cl.Principal.Org) || hasOurCredential(cl, d) {
 		return nil, nil
 	}
 	return loginservice.For(ctx, r.logins, cl.Principal.Org, cl.Name)

@@ -86,7 +86,7 @@ func TestWatsonBesideDefaultOrganisation(t *testing.T) {
 	lookalike.ClientID = "d:" + string(org) + ":t:d"
 	w.SignsIn(t, lookalike, "user:plant1:ann")
 
-	iamtest.WantCode(t, w.Hostnames.SetDefaultOrg(ctx, w.Admin, org), errs.Invalid)
+	iamtest.WantCode(t, w.Hostnames.SetDefaultOrg(ctx, w.Admin, "nobody"), errs.NotFound)
 	w.NewPerson(t, "owner")
 	iamtest.WantCode(t, w.Hostnames.SetDefaultOrg(ctx, w.Join(t, "plant2", "owner", rbac.Owner), "plant2"), errs.Denied)
 	require.OK(t, w.Hostnames.SetDefaultOrg(ctx, w.Admin, ""))

@@ -57,6 +57,13 @@ func (r *Service) Register(ctx context.Context, ref auth.Ref, inTopic string) er
 		if err != nil {
 			return iam.Effect{}, err
 		}
+		earlier, err := records.ReadLineage(ctx, tx, d.Org, device.ID)
+		if err != nil {
+			return iam.Effect{}, err
+		}
+		if earlier.KeepsOut() {
+			return iam.Effect{}, errs.E(errs.Denied, "this device was deleted; to admit it again, create it and attach it to the gateway")
+		}
 		made, err := devices.Insert(ctx, r.devices, tx, d, f)
 		e := iam.Effect{Org: d.Org, Action: "device.register", Target: typ + ":" + id, Affected: made.Affected(),
 			Detail: map[string]any{"class": made.Class, "gateway": made.Gateway, "metadata": d.Metadata != ""}}

@@ -59,7 +59,7 @@ func (r *Service) refuseTo(ctx context.Context, p auth.Principal, action string,
 		}
 	}
 	if errs.CodeOf(reason) == errs.Denied {
-		// It is who it says it is, and has no place in this organisation's profile.
+		// It is who it says it is, and has no place in this organisation.
 		r.core.Log.InfoContext(ctx, "client refused", "org", string(p.Org), "client", p.String(), "err", reason)
 		return numbered(reason, note(), reason)
 	}
@@ -334,6 +334,11 @@ func (r *Service) rightsOf(ctx context.Context, a *access.Account, ref auth.Ref)
 	if OfBridge(ref) {
 		id.OwnLimits = limits.OfBridge(id.OwnLimits)
 	}
+	if k := a.Principal.Kind; k != auth.Application && k != auth.Person || OfBridge(ref) {
+		if id.Barred, err = r.access.Barred(ctx, a); err != nil {
+			return nil, err
+		}
+	}
 	schemas, err := r.access.EventSchemas(ctx, a.Principal.Org)
 	if err != nil {
 		return nil, err
@@ -342,7 +347,7 @@ func (r *Service) rightsOf(ctx context.Context, a *access.Account, ref auth.Ref)
 	if id.Reused, err = r.reusedIDs(ctx, id); err != nil {
 		return nil, err
 	}
-	g, err := profile.Grant(a.Profile, id)
+	g, err := profile.Grant(a.Settings, id)
 	if err != nil {
 		return nil, errs.Wrap(errs.Denied, err, errs.Message(err))
 	}
@@ -428,8 +433,8 @@ func (r *Service) personGrant(ctx context.Context, ref auth.Ref,
 		if s.App != "" {
 			held.Parts = oauth.ScopedTo(held.Parts, s.Scope)
 		}
-		a = &access.Account{Principal: auth.Principal{Org: org, Kind: auth.Person, ID: p.ID}, Profile: o.Profile, Disabled: o.Disabled, Home: o.Home,
-			Parts: held.Parts, Until: held.Until}
+		a = &access.Account{Principal: auth.Principal{Org: org, Kind: auth.Person, ID: p.ID}, Settings: o.TopicSettings, Disabled: o.Disabled,
+			Home: o.Home, Parts: held.Parts, Until: held.Until}
 		expires, session = s.Expires, s.ID
 		if s.App != "" && !ref.Expires.IsZero() && ref.Expires.Before(expires) {
 			expires = ref.Expires // of the access token; the session goes on without it

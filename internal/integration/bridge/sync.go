@@ -177,7 +177,7 @@ func (r *run) syncRetained(ctx context.Context, sent time.Time) (Comparison, err
 	}
 	defer func() { _ = near.Close(ctx) }() // it has nothing to lose
 	if !retains(near) {
-		return Comparison{}, errs.E(errs.Invalid, "this organisation keeps no retained messages; use one with the profile plain")
+		return Comparison{}, errs.E(errs.Invalid, "this organisation keeps no retained messages; turn its own topics on: keepmq org set --own-topics")
 	}
 	watcher.Go(func() { // a bridge that loses access to this server stops reading from the other broker
 		<-near.Done()

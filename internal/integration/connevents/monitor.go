@@ -44,7 +44,7 @@ type Config struct {
 	Port   func() int // on which clients connect
 	// Orgs returns the organisations that have these topics.
 	Orgs func(context.Context) ([]auth.OrgID, error)
-	// Has reports whether an organisation is one of them, which never changes.
+	// Has reports whether an organisation is one of them. It is asked for every event.
 	Has func(context.Context, auth.OrgID) (bool, error)
 	// Exists reports whether a device or gateway does.
 	Exists func(context.Context, auth.Principal) (bool, error)
@@ -55,9 +55,8 @@ type Config struct {
 // A Service tells of the clients of one engine.
 type Service struct {
 	cfg   Config
-	retry time.Duration       // until a start is tried again
-	wake  background.Signal   // has room for one
-	has   map[auth.OrgID]bool // what Config.Has has said; used by Run only
+	retry time.Duration     // until a start is tried again
+	wake  background.Signal // has room for one
 
 	mu        sync.Mutex // guards the fields below
 	waiting   []Event
@@ -68,7 +67,7 @@ type Service struct {
 
 // New returns a Service.
 func New(c Config) *Service {
-	s := &Service{cfg: c, retry: retryAfter, wake: background.NewSignal(), has: map[auth.OrgID]bool{}, most: maxWaiting}
+	s := &Service{cfg: c, retry: retryAfter, wake: background.NewSignal(), most: maxWaiting}
 	if c.Settle != nil {
 		s.continued = map[orgTopic]bool{}
 	}
@@ -301,7 +300,7 @@ func (s *Service) tell(ctx context.Context, e *Event, last bool) (wait func() er
 // messagesOf returns what is to be said of e. last says that it is the last word about the
 // client until now; what is retained of others would be written for nothing.
 func (s *Service) messagesOf(ctx context.Context, e *Event, last bool) ([]*engine.Message, error) {
-	if has, err := s.hasTopics(ctx, e.Who.Org); err != nil || !has {
+	if has, err := s.cfg.Has(ctx, e.Who.Org); err != nil || !has {
 		return nil, err
 	}
 	n, err := e.topic()
@@ -327,20 +326,6 @@ func (s *Service) messagesOf(ctx context.Context, e *Event, last bool) ([]*engin
 		return []*engine.Message{m, removal(e.Who.Org, n)}, nil
 	}
 	return []*engine.Message{m}, nil
-}
-
-func (s *Service) hasTopics(ctx context.Context, org auth.OrgID) (bool, error) {
-	if has, known := s.has[org]; known {
-		return has, nil
-	}
-	has, err := s.cfg.Has(ctx, org)
-	switch {
-	case errs.CodeOf(err) == errs.NotFound: // deleted, or made up by a stranger
-		return false, nil
-	case err == nil:
-		s.has[org] = has
-	}
-	return has, err
 }
 
 func (s *Service) publish(ctx context.Context, m *engine.Message) error {
@@ -371,7 +356,6 @@ func (s *Service) startPublish(ctx context.Context, m *engine.Message) (wait fun
 
 // recall says of who was connected when the server ended that it is not any more, unless it has continued.
 func (s *Service) recall(ctx context.Context, org auth.OrgID, continued map[orgTopic]bool) error {
-	s.has[org] = true
 	for _, f := range filters {
 		for m, err := range s.cfg.Engine.Retained(ctx, org, f) {
 			if err == nil && !continued[orgTopic{org, m.Topic}] {

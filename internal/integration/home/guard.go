@@ -1,4 +1,4 @@
-// Package home keeps the order of organisations with the home profile that no
+// Package home keeps the order of organisations with Hemtjänst that no
 // rule can keep: whose a device or a provider is follows from what is published,
 // and a provider that is gone takes its devices with it.
 //
@@ -36,7 +36,7 @@ const turns = 64
 type Config struct {
 	Engine engine.Engine
 	Log    *slog.Logger
-	// Orgs returns the organisations with the home profile.
+	// Orgs returns the organisations with Hemtjänst.
 	Orgs func(context.Context) ([]auth.OrgID, error)
 	// Roots returns where a user may have devices.
 	Roots func(context.Context, auth.Principal) (profile.HomeRoots, error)

@@ -240,7 +240,7 @@ func warnings(p *plan, r *rights) []string {
 	if from := p.spec.From; p.inbound == nil && (strings.HasPrefix(from, topicScheme) || strings.ContainsAny(from, "{}")) {
 		return []string{"--from is taken literally. Write a topic filter without topic:, and with + in place of a placeholder."}
 	}
-	if p.topic == nil || p.inbound != nil || !p.topic.needsDevice() || r.table.IsWatson() {
+	if p.topic == nil || p.inbound != nil || !p.topic.needsDevice() || r.table.Standard().Has(p.filter.String()) {
 		return nil
 	}
 	if _, ok := eventFilterIn(r.table, p.filter); ok {

@@ -20,7 +20,7 @@ func deviceOf(table *mapping.Table, name topic.Name) mapping.Match {
 	if match, ok := table.Event(name); ok {
 		return match
 	}
-	if table.IsWatson() {
+	if table.IsStandard(name) {
 		typ, id, _ := profile.DeviceIn(name.String())
 		return mapping.Match{Type: typ, Device: id}
 	}
@@ -62,11 +62,15 @@ func (s *stage) deviceInKey(key, topic string) (typ, id string) {
 // deviceName returns the name that a message's device itself uses, if the route needs that.
 func (s *stage) deviceName(m destination.Message) (string, error) {
 	table := s.rights.table
-	if !s.plan.topic.has(nameLevel) || !isID(m.Device) || table.IsWatson() {
+	if !s.plan.topic.has(nameLevel) || !isID(m.Device) || table.OnlyStandard() {
 		return m.Device, nil
 	}
 	if s.plan.inbound == nil {
-		match, _ := table.Match(s.factsOf(m.Topic).name)
+		name := s.factsOf(m.Topic).name
+		if table.IsStandard(name) {
+			return m.Device, nil
+		}
+		match, _ := table.Match(name)
 		return match.Device, nil
 	}
 	for _, typ := range table.Mapped() {

@@ -104,7 +104,7 @@ func listOwned(ctx context.Context, tx *store.Tx, org auth.OrgID, owners access.
 		if ended {
 			continue
 		}
-		owned = append(owned, access.Belonging{Kind: "route", ID: r.name, Name: r.name, Owner: r.Owner.Principal, Idle: r.paused,
+		owned = append(owned, access.Belonging{Kind: "route", ID: r.name, Name: r.name, Owner: r.Owner.Principal, Idle: r.paused, Groups: r.devices().Groups,
 			Uses: routeUses, Needs: rbac.Of(rbac.BridgeWrite), Note: "from " + r.Spec.From + " to " + r.Spec.To + "; ending it deletes its backlog"})
 	}
 	return owned, nil

@@ -21,25 +21,41 @@ import (
 type rights struct {
 	who   auth.Principal
 	table *mapping.Table
-	// grant holds the rights that they would have over MQTT. It is nil for somebody who is limited to some devices of an
-	// organisation with free topics: they may receive the events of those devices, and publish nothing.
-	grant   *auth.Grant
+	// grant holds the rights that they would have over MQTT.
+	grant *auth.Grant
+	// limited says that they may not receive all of the organisation's own topics. There, they get the events of devices alone.
+	limited bool
 	devices access.DeviceSet
 }
 
 func (s *Service) rightsOf(ctx context.Context, a iam.Actor, org auth.OrgID) (*rights, error) {
 	r := &rights{who: a.Principal}
 	var err error
-	r.grant, err = s.cfg.Messaging.TopicGrant(ctx, a, org)
-	if errs.CodeOf(err) == errs.Denied {
-		r.devices, err = s.cfg.Access.Receivable(ctx, a, org)
-	}
-	if err != nil {
+	if r.grant, err = s.cfg.Messaging.TopicGrant(ctx, a, org); err != nil {
 		return nil, err
 	}
-	r.table, err = s.cfg.Access.Topics(ctx, org)
+	if r.table, err = s.cfg.Access.Topics(ctx, org); err != nil || r.table.OnlyStandard() {
+		return r, err
+	}
+	for _, p := range []rbac.Permission{rbac.EventReceive, rbac.CommandReceive} {
+		err := s.cfg.Access.May(ctx, a, org, p, rbac.WholeOrg)
+		if err != nil && errs.CodeOf(err) != errs.Denied {
+			return nil, err
+		}
+		r.limited = r.limited || err != nil
+	}
+	if !r.limited {
+		return r, nil
+	}
+	r.devices, err = s.cfg.Access.Receivable(ctx, a, org)
+	if errs.CodeOf(err) == errs.Denied && r.table.Standard().All { // they may still have commands or monitoring messages
+		err = nil
+	}
 	return r, err
 }
+
+// byGrant reports whether the grant alone decides about a topic or a filter.
+func (r *rights) byGrant(s string) bool { return !r.limited || r.table.Standard().Has(s) }
 
 const ownerGone = "its owner no longer belongs to the organisation"
 
@@ -95,7 +111,7 @@ func (s *Service) rightsFor(ctx context.Context, a iam.Actor, org auth.OrgID, p 
 
 // filterAdvice names a filter that works. A device's own topic often does not, since the organisation knows it by another name.
 func filterAdvice(table *mapping.Table) string {
-	if filters := table.EventFilters("+"); len(filters) > 0 {
+	if filters := table.UsualEventFilters("+"); len(filters) > 0 {
 		return "events are on " + filters[0]
 	}
 	return "# takes all that you may"
@@ -113,14 +129,11 @@ func (s *Service) checkEnabled(ctx context.Context, org auth.OrgID) error {
 }
 
 func (r *rights) allowsSome(action auth.Action, f topic.Filter) bool {
-	if r.grant == nil {
-		return false
-	}
-	return r.grant.AllowsSome(action, f)
+	return r.byGrant(f.String()) && r.grant.AllowsSome(action, f)
 }
 
 func (r *rights) receivesSome(f topic.Filter) bool {
-	if r.grant != nil {
+	if r.byGrant(f.String()) {
 		return r.allowsSome(auth.Subscribe, f)
 	}
 	_, ok := eventFilterIn(r.table, f)
@@ -143,7 +156,7 @@ func eventFilterIn(table *mapping.Table, f topic.Filter) (topic.Filter, bool) {
 
 // receives reports whether messages on a topic may be received.
 func (r *rights) receives(name topic.Name) bool {
-	if r.grant != nil {
+	if r.byGrant(name.String()) {
 		return r.grant.Receives(name)
 	}
 	match, ok := r.table.Event(name)
@@ -152,7 +165,7 @@ func (r *rights) receives(name topic.Name) bool {
 
 // predates reports whether a message arrived before its device's id passed to a device within these rights.
 func (r *rights) predates(name topic.Name, arrived time.Time) bool {
-	if r.grant != nil {
+	if r.byGrant(name.String()) {
 		return r.grant.Predates(name, arrived.UnixMilli())
 	}
 	match, _ := r.table.Event(name)
@@ -160,19 +173,16 @@ func (r *rights) predates(name topic.Name, arrived time.Time) bool {
 }
 
 // receivesFrom reports whether a message that may be received may also be one of the device TYPE:ID.
-func (r *rights) receivesFrom(device string) bool { return r.grant != nil || r.devices.Has(device) }
+func (r *rights) receivesFrom(device string) bool { return !r.limited || r.devices.Has(device) }
 
 // payload returns the visible part of a message that may be received.
 func (r *rights) payload(from auth.Principal, name topic.Name, payload []byte) []byte {
-	if r.grant == nil {
-		return payload
-	}
 	return r.grant.Payload(from, name, payload)
 }
 
 // checkPublish refuses a topic that may not be published, or whose messages the server has to inspect.
 func (r *rights) checkPublish(name topic.Name) error {
-	if r.grant == nil || r.grant.Allow(auth.Publish, name) != nil || auth.ServerOnly(name.String()) {
+	if !r.byGrant(name.String()) || r.grant.Allow(auth.Publish, name) != nil || auth.ServerOnly(name.String()) {
 		return errs.E(errs.Denied, "the route's owner may not publish on %q", topic.Clip(name.String()))
 	}
 	if r.grant.Guarded(name) {

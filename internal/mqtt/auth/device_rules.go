@@ -12,7 +12,7 @@ import (
 // anyDevice stands for a device in the filters of DeviceRules.
 const anyDevice = "/type/+/id/+/"
 
-// DeviceRules give the same rights for each of a set of devices in an iot-2 organisation: those of a gateway, or of some groups.
+// DeviceRules give the same rights for each of a set of devices on the standard topics: those of a gateway, or of some groups.
 // As ordinary rules, they would need kilobytes for each device. They apply only where no ordinary rule matches.
 type DeviceRules struct {
 	Devices nameset.Union // as TYPE:ID
@@ -20,6 +20,8 @@ type DeviceRules struct {
 	Rules []Rule
 	// AlarmDetails is as in Spec, for the alarms of these devices.
 	AlarmDetails bool
+	// Mapped are further rights, on the topics of Spec.Templates.
+	Mapped MappedRights `cbor:",omitzero"`
 }
 
 // cutDevice returns the device of a topic or filter such as iot-2/type/T/id/D/mon. Either part may be a wildcard.
@@ -52,16 +54,27 @@ func (g *Grant) deviceRule(a Action, s string, fits func(topic.Filter) bool) (Ru
 	return Rule{}, false
 }
 
-// allows reports whether the rules of either kind allow an action on a topic.
-func (g *Grant) allows(a Action, n topic.Name) bool {
-	if !g.mine(n.String()) {
+// allows reports whether the client may publish on, or receive, a topic.
+func (g *Grant) allows(a Action, n topic.Name) bool { return g.rulesAllow(a, n) && !g.bars(a, n) }
+
+// rulesAllow reports whether the rules of any kind allow an action on a topic.
+func (g *Grant) rulesAllow(a Action, n topic.Name) bool {
+	rules, isOwn := &g.rules[a], g.onOwnTopic(n.String())
+	if isOwn {
+		rules = &g.beside.rules[a]
+	} else if !g.mine(n.String()) {
 		return false
 	}
-	if i := g.rules[a].last(n); i >= 0 {
-		return !g.rules[a].list[i].Deny
+	if i := rules.last(n); i >= 0 {
+		return !rules.list[i].Deny
 	}
-	_, found := g.deviceRule(a, n.String(), func(f topic.Filter) bool { return f.Match(n) })
-	return found
+	if !isOwn {
+		_, found := g.deviceRule(a, n.String(), func(f topic.Filter) bool { return f.Match(n) })
+		if found || g.beside != nil {
+			return found
+		}
+	}
+	return a == Receive && g.receivesMapped(n)
 }
 
 // forDevice returns a filter of DeviceRules for one device. It reports false if the name cannot stand in a topic.
@@ -113,6 +126,9 @@ func (s Spec) Expanded() Spec {
 func (g *Grant) AllowsSome(a Action, f topic.Filter) bool {
 	overlaps := func(r Rule) bool { return r.Action == a && !r.Deny && r.Filter.Overlaps(f) }
 	if slices.ContainsFunc(g.ordinaryRules(a), overlaps) {
+		return true
+	}
+	if g.onOwnTopic(f.String()) && slices.ContainsFunc(g.beside.rules[a].list, overlaps) {
 		return true
 	}
 	for _, d := range g.perDevice {

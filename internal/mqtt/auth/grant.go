@@ -92,6 +92,14 @@ type Spec struct {
 	Rewrites []Rewrite
 	// PerDevice adds rights to publish and to receive.
 	PerDevice []DeviceRules `cbor:",omitempty"`
+	// Standard, if it is not nil, keeps Rules off the standard topics. Rules and Guarded then also hold beside a Common.
+	Standard *StandardRights `cbor:",omitempty"`
+
+	// Templates say which device a topic of the organisation's own belongs to. Only AllMapped, Barred and DeviceRules.Mapped need them.
+	Templates []Template   `cbor:",omitempty"`
+	AllMapped MappedRights `cbor:",omitzero"` // for all devices
+	Barred    *Barred      `cbor:",omitempty"`
+
 	// Guarded are the topics on which a message is looked at too before it is
 	// accepted: what it may say does not follow from its topic alone.
 	Guarded []topic.Filter
@@ -139,7 +147,12 @@ type Grant struct {
 	separate bool
 	named    int
 	rules    *ruleSets
-	own      *own // nil: it has no Common
+	own      *own       // nil: it has no Common
+	beside   *ownTopics // nil: rules decide about all topics; otherwise about the standard ones
+
+	templates []Template
+	allMapped MappedRights
+	barred    *Barred
 
 	orgGroups    bool
 	perDevice    []DeviceRules
@@ -161,11 +174,20 @@ func NewGrant(s Spec) *Grant {
 	if s.Schemas != "" {
 		g.schemas = unique.Make(s.Schemas)
 	}
+	g.templates, g.allMapped = s.Templates, s.AllMapped
+	if !s.Barred.Empty() {
+		g.barred = s.Barred
+	}
+	rules := s.Rules
+	if s.Standard != nil {
+		g.beside = &ownTopics{except: s.Standard.Topics, rules: newRuleSets(s.Rules), guarded: s.Guarded}
+		rules = s.Standard.Rules
+	}
 	if c := s.Common; c != nil {
 		o := c.own(s.Own)
 		g.own, g.rules, g.guarded = &o, c.rules, c.guarded
 	} else {
-		g.rules = newRuleSets(s.Rules)
+		g.rules = newRuleSets(rules)
 	}
 	return g
 }
@@ -193,7 +215,11 @@ func (g *Grant) Retain() bool { return g.retain }
 // Guarded reports whether what the client publishes on the organisation's topic n
 // has to be looked at, although Allow allows it.
 func (g *Grant) Guarded(n topic.Name) bool {
-	for _, f := range g.guarded {
+	guarded := g.guarded
+	if g.onOwnTopic(n.String()) {
+		guarded = g.beside.guarded
+	}
+	for _, f := range guarded {
 		if f.Match(n) {
 			return true
 		}
@@ -329,6 +355,9 @@ func (g *Grant) Allow(a Action, n topic.Name) error {
 	if g.allows(a, n) {
 		return nil
 	}
+	if g.rulesAllow(a, n) {
+		return errBarred(n)
+	}
 	return errs.E(errs.Denied, "not allowed to %s on topic %q", a, topic.Clip(g.Present(n)))
 }
 
@@ -346,6 +375,12 @@ func (g *Grant) mine(s string) bool { return g.own == nil || g.own.has(s) }
 // that it is not certain. The answer is for this grant and this filter only: a
 // session may have subscriptions that an earlier grant allowed.
 func (g *Grant) ReceivesAll(f topic.Filter) bool {
+	if g.mayBar(f) {
+		return false
+	}
+	if g.onOwnTopic(f.String()) {
+		return !g.beside.except.MayOverlap(f) && g.beside.rules[Receive].allowsAll(f, false)
+	}
 	if !g.mine(f.String()) {
 		return false
 	}
@@ -355,6 +390,9 @@ func (g *Grant) ReceivesAll(f topic.Filter) bool {
 
 // PublishesAll is ReceivesAll for publishing, by rules that are not those of single devices.
 func (g *Grant) PublishesAll(f topic.Filter) bool {
+	if g.onOwnTopic(f.String()) {
+		return g.beside.rules[Publish].allowsAll(f, false)
+	}
 	return g.mine(f.String()) && g.rules[Publish].allowsAll(f, false)
 }
 
@@ -373,7 +411,8 @@ func (g *Grant) AllowFilter(f topic.Filter) error {
 
 // MaySubscribe is AllowFilter without a reason.
 func (g *Grant) MaySubscribe(f topic.Filter) bool {
-	return g.mine(f.String()) && g.rules[Subscribe].allowsFilter(f) && g.isNamed(f) && g.aws.checkSubscribe(f) == nil
+	allowed := g.mine(f.String()) && g.rules[Subscribe].allowsFilter(f) || g.beside != nil && g.beside.rules[Subscribe].allowsFilter(f)
+	return allowed && g.isNamed(f) && g.aws.checkSubscribe(f) == nil
 }
 
 // isNamed reports whether f has a name where it must.
@@ -389,6 +428,17 @@ func (g *Grant) isNamed(f topic.Filter) bool {
 // It writes out those of each device, so it is not for a large fleet.
 func (g *Grant) Rules(a Action) []Rule {
 	var rules []Rule
+	if a == Receive {
+		rules = g.mappedRules()
+	}
+	if g.beside != nil {
+		rules = append(rules, g.beside.rules[a].list...)
+	}
+	if g.beside != nil && a != Subscribe {
+		for _, f := range g.beside.except.Filters() {
+			rules = append(rules, Rule{Action: a, Filter: f, Deny: true})
+		}
+	}
 	for _, d := range g.perDevice {
 		rules = append(rules, d.expand(a)...)
 	}
@@ -407,8 +457,10 @@ func (g *Grant) ordinaryRules(a Action) []Rule {
 type Decision struct {
 	Allowed bool
 	Rule    Rule // the zero Rule: none matched, and so the answer is no
-	// Unserved says why no rule can allow a topic below $aws/, if that is so.
+	// Unserved says why no rule can allow the topic, if that is so.
 	Unserved string
+	// ByDevice says that no rule has allowed the topic, but the device that it belongs to.
+	ByDevice bool
 }
 
 // Decide is Allow with the rule that decided, for who asks why.
@@ -419,6 +471,13 @@ func (g *Grant) Decide(a Action, n topic.Name) Decision {
 	if err := g.aws.checkPublish(n); err != nil && a == Publish {
 		return Decision{Unserved: errs.Message(err)}
 	}
+	if g.bars(a, n) {
+		return Decision{Unserved: whyBarred}
+	}
+	if g.onOwnTopic(n.String()) {
+		own := &g.beside.rules[a]
+		return g.orByDevice(own.decision(own.last(n)), a, n)
+	}
 	decision := g.decision(a, n.String(), func(s *ruleSet) int { return s.last(n) })
 	rule, found := g.deviceRule(a, n.String(), func(f topic.Filter) bool { return f.Match(n) })
 	if found && decision.Rule == (Rule{}) {
@@ -426,7 +485,18 @@ func (g *Grant) Decide(a Action, n topic.Name) Decision {
 		rule.Filter, decision.Allowed = forDevice(rule.Filter.String(), typ, id)
 		decision.Rule = rule
 	}
-	return decision
+	if g.own != nil || g.beside != nil {
+		return decision
+	}
+	return g.orByDevice(decision, a, n)
+}
+
+// orByDevice completes a decision of the rules with the rights on mapped topics.
+func (g *Grant) orByDevice(d Decision, a Action, n topic.Name) Decision {
+	if d.Rule == (Rule{}) && a == Receive && g.receivesMapped(n) {
+		return Decision{Allowed: true, ByDevice: true}
+	}
+	return d
 }
 
 // DecideFilter is AllowFilter with the rule that decided.
@@ -434,7 +504,16 @@ func (g *Grant) DecideFilter(f topic.Filter) Decision {
 	if err := g.aws.checkSubscribe(f); err != nil {
 		return Decision{Unserved: errs.Message(err)}
 	}
-	return g.decision(Subscribe, f.String(), func(s *ruleSet) int { return s.lastCovering(f) })
+	decision := g.decision(Subscribe, f.String(), func(s *ruleSet) int { return s.lastCovering(f) })
+	if g.beside == nil {
+		return decision
+	}
+	own := &g.beside.rules[Subscribe]
+	other := own.decision(own.lastCovering(f))
+	if other.Allowed || !decision.Allowed && g.onOwnTopic(f.String()) {
+		return other
+	}
+	return decision
 }
 
 func (g *Grant) decision(a Action, of string, find func(*ruleSet) int) Decision {

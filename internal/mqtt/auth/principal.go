@@ -95,7 +95,7 @@ func (p Principal) LimitGroup() string {
 	return ""
 }
 
-// CheckName checks a device type, an application id or an iot-2 device id: 1 to 36
+// CheckName checks a name such as a device type or an application id: 1 to 36
 // letters, digits, dots, underscores and hyphens. field names it in the error.
 func CheckName(field, s string) error {
 	if s == "" || len(s) > 36 {

@@ -15,6 +15,12 @@ type Reception struct {
 	AWS       *AWS          `cbor:",omitempty"`
 	// Subscribing decides which subscriptions are suspended. If it is nil, as from release 0.18, none is.
 	Subscribing *SubscribeRights `cbor:",omitempty"`
+
+	// These are as in Spec.
+	Standard  *StandardRights `cbor:",omitempty"`
+	Templates []Template      `cbor:",omitempty"`
+	AllMapped MappedRights    `cbor:",omitzero"`
+	Barred    *Barred         `cbor:",omitempty"`
 }
 
 // SubscribeRights are the part of a grant that decides which filters its client may subscribe to.
@@ -25,13 +31,23 @@ type SubscribeRights struct {
 
 // Reception returns the grant's rights to receive.
 func (g *Grant) Reception() *Reception {
-	subscribing := &SubscribeRights{Rules: g.ordinaryRules(Subscribe), Named: g.named}
-	return &Reception{Rules: g.ordinaryRules(Receive), PerDevice: g.perDevice, AWS: g.aws, Subscribing: subscribing}
+	r := &Reception{PerDevice: g.perDevice, AWS: g.aws, Templates: g.templates, AllMapped: g.allMapped, Barred: g.barred}
+	receive, subscribe := g.ordinaryRules(Receive), g.ordinaryRules(Subscribe)
+	if g.beside != nil {
+		r.Standard = &StandardRights{Topics: g.beside.except, Rules: slices.Concat(receive, subscribe)}
+		receive, subscribe = g.beside.rules[Receive].list, g.beside.rules[Subscribe].list
+	}
+	r.Rules, r.Subscribing = receive, &SubscribeRights{Rules: subscribe, Named: g.named}
+	return r
 }
 
 // Grant returns a grant with the same rights to receive as r, and to subscribe if r has those. It must not be used for anything else.
 func (r *Reception) Grant() *Grant {
-	spec := Spec{Rules: rulesOf(Receive, r.Rules), PerDevice: r.PerDevice, AWS: r.AWS}
+	spec := Spec{Rules: rulesOf(Receive, r.Rules), PerDevice: r.PerDevice, AWS: r.AWS, Templates: r.Templates, AllMapped: r.AllMapped, Barred: r.Barred}
+	if r.Standard != nil {
+		rules := slices.Concat(rulesOf(Receive, r.Standard.Rules), rulesOf(Subscribe, r.Standard.Rules))
+		spec.Standard = &StandardRights{Topics: r.Standard.Topics, Rules: rules}
+	}
 	if r.Subscribing != nil {
 		spec.Rules = append(spec.Rules, rulesOf(Subscribe, r.Subscribing.Rules)...)
 		spec.Named = r.Subscribing.Named
@@ -53,6 +69,12 @@ func (r *Reception) Same(other *Reception) bool {
 	if !sameAWS(r.AWS, other.AWS) || !sameSubscribeRights(r.Subscribing, other.Subscribing) {
 		return false
 	}
+	if !sameStandardRights(r.Standard, other.Standard) || !sameBarred(r.Barred, other.Barred) {
+		return false
+	}
+	if r.AllMapped != other.AllMapped || !slices.EqualFunc(r.Templates, other.Templates, sameTemplate) {
+		return false
+	}
 	return slices.Equal(r.Rules, other.Rules) && slices.EqualFunc(r.PerDevice, other.PerDevice, sameDeviceRules)
 }
 
@@ -71,12 +93,17 @@ func sameSubscribeRights(a, b *SubscribeRights) bool {
 }
 
 func sameDeviceRules(a, b DeviceRules) bool {
-	return slices.Equal(a.Rules, b.Rules) && slices.EqualFunc(a.Devices, b.Devices, nameset.Set.Same)
+	return a.Mapped == b.Mapped && slices.Equal(a.Rules, b.Rules) && slices.EqualFunc(a.Devices, b.Devices, nameset.Set.Same)
 }
 
 // Takes reports whether the client may be sent the message of a sender on a topic.
 func (g *Grant) Takes(from Principal, n topic.Name) bool {
-	return !g.SkipsSender(from) && g.Receives(n)
+	return !g.Skips(from, n) && g.Receives(n)
+}
+
+// Skips reports whether the message of a sender is not meant for the client, even if it may receive the topic.
+func (g *Grant) Skips(from Principal, n topic.Name) bool {
+	return g.SkipsSender(from) || g.isPlanted(from, n)
 }
 
 // TakesAll reports whether Takes holds for every message that f matches. False means that it is not certain.

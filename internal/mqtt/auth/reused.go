@@ -13,6 +13,9 @@ func (g *Grant) Predates(n topic.Name, received int64) bool {
 	if len(g.reused) == 0 {
 		return false
 	}
+	if MapTopic(g.templates, n).In(func(name string) bool { return g.reused[name] > max(received, 0) }) {
+		return true
+	}
 	levels := strings.SplitN(n.String(), "/", 6)
 	if len(levels) < 6 || levels[1] != "type" || levels[3] != "id" {
 		return false

@@ -16,6 +16,11 @@ func (g *Grant) Spec() Spec {
 	} else {
 		s.Rules, s.Guarded = g.rules.all(), g.guarded
 	}
+	if g.beside != nil {
+		s.Standard = &StandardRights{Topics: g.beside.except, Rules: s.Rules}
+		s.Rules, s.Guarded = g.beside.rules.all(), g.beside.guarded
+	}
+	s.Templates, s.AllMapped, s.Barred = g.templates, g.allMapped, g.barred
 	return s
 }
 

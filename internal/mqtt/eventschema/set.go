@@ -18,15 +18,25 @@ import (
 type Spec struct {
 	Digest   string                      // changes with the rest; "" if no type has a schema
 	Types    map[string]Definition       // those with a schema
-	Watson   bool                        // the organisation has Watson's topics
-	Mappings map[string]*mapping.Mapping // otherwise, of all types that have one: they limit each other's topics
+	Mappings map[string]*mapping.Mapping // of all types that have one: they limit each other's topics
+
+	// These are as in mapping.TableSpec.
+	Watson    bool
+	OwnTopics bool     `json:",omitempty"`
+	Standard  []string `json:",omitempty"` // of the types with a schema
 
 	Decoders decoder.Spec `json:",omitempty"` // of the types with a schema
 }
 
 // NewSpec returns the Spec of an organisation with these schemas and topics.
 func NewSpec(types map[string]Definition, topics *mapping.Table) Spec {
-	s := Spec{Types: types, Watson: topics.IsWatson(), Mappings: map[string]*mapping.Mapping{}}
+	table := topics.Spec()
+	s := Spec{Types: types, Watson: table.Watson, OwnTopics: table.OwnTopics, Mappings: map[string]*mapping.Mapping{}}
+	for _, typ := range table.Standard {
+		if _, hasSchema := types[typ]; hasSchema {
+			s.Standard = append(s.Standard, typ)
+		}
+	}
 	for _, typ := range topics.Mapped() {
 		s.Mappings[typ] = topics.Of(typ)
 	}
@@ -66,7 +76,7 @@ func NewSet(s Spec) (*Set, error) {
 		set.schemas[typ] = &Schema{Definition: d, Type: typ, compiled: sync.OnceValues(func() (*safeschema.Schema, error) { return compile(d.Text) })}
 	}
 	var err error
-	set.topics, err = mapping.TableSpec{Watson: s.Watson, Types: s.Mappings, Decoders: s.Decoders}.Table()
+	set.topics, err = mapping.TableSpec{Watson: s.Watson, OwnTopics: s.OwnTopics, Standard: s.Standard, Types: s.Mappings, Decoders: s.Decoders}.Table()
 	return set, err
 }
 

@@ -6,9 +6,6 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 )
 
-// IsWatson reports whether t is the table of an iot-2 organisation.
-func (t *Table) IsWatson() bool { return t != nil && t.watson }
-
 // WithDecoders returns a table like t, which has none, whose types have these decoders.
 func (t *Table) WithDecoders(decoders decoder.Set) *Table {
 	if t == nil || len(decoders) == 0 {
@@ -38,7 +35,15 @@ func (t *Table) PresetOf(typ string) string {
 // Decodes reports whether a decoder reads the messages on a topic.
 func (t *Table) Decodes(m Match) bool {
 	d := t.Decoders()[m.Type]
-	return d != nil && m.Role == Events && d.Covers(m.EventName()) && decoder.Suits(t.PresetOf(m.Type))
+	return d != nil && m.Role == Events && d.Covers(m.EventName()) && decoder.Suits(t.presetFor(m))
+}
+
+// presetFor returns the preset that reads a topic. A standard event has none.
+func (t *Table) presetFor(m Match) string {
+	if m.IsStandard() {
+		return ""
+	}
+	return t.PresetOf(m.Type)
 }
 
 // Decode returns a payload as JSON if a decoder reads its topic. Otherwise, and with an error, it returns the payload itself.
@@ -56,7 +61,7 @@ func (t *Table) DecodeMatch(m Match, payload []byte, retain bool) ([]byte, error
 	if !t.Decodes(m) || retain && len(payload) == 0 {
 		return payload, nil
 	}
-	decoded, err := t.decoders[m.Type].Decode(payload, t.PresetOf(m.Type))
+	decoded, err := t.decoders[m.Type].Decode(payload, t.presetFor(m))
 	if err != nil {
 		return payload, errs.Wrap(errs.Invalid, err, "the payload does not decode: "+errs.Message(err))
 	}

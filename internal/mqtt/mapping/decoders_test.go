@@ -10,7 +10,7 @@ import (
 func TestDecoders(t *testing.T) {
 	original := Watson.WithDecoders(decoder.Spec{"probe": `{"layout":"n:u8","events":["up"]}`}.Set())
 	table, err := original.Spec().Table()
-	if err != nil || !table.IsWatson() || !table.Equal(original) || table.Equal(Watson) {
+	if err != nil || !table.OnlyStandard() || !table.Equal(original) || table.Equal(Watson) {
 		t.Fatalf("the table has changed on its way: %+v, %v", table, err)
 	}
 	raw := []byte("a")

@@ -30,8 +30,7 @@ func (t *Table) OwnTopics(typ, id string) []auth.Rule {
 		if !ok || t.reachesOthers(e, own) {
 			continue
 		}
-		fromServer := e.role == Commands || e.role == State && e.lastLevel() != StateReported
-		if !fromServer {
+		if e.direction() != auth.ToDevice {
 			allow(auth.Publish, own.filter)
 		}
 		allow(auth.Receive, own.filter)

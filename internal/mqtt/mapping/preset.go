@@ -29,9 +29,8 @@ type Preset struct {
 	// Discovers says that devices announce their topics. The decoder then also sees
 	// every message that no template matches.
 	Discovers bool
-	// KeepsTopics is for a preset that a profile has by default. The history still
-	// records its messages by topic too, and its retained messages always register devices.
-	KeepsTopics bool
+	// Adopts is for a preset that an organisation can have from its start. Its retained messages always register devices.
+	Adopts bool
 }
 
 // PresetNamed returns a preset, and reports whether it exists.
@@ -49,13 +48,10 @@ func (m Mapping) Shared() bool {
 	return preset.Shared
 }
 
-// KeepsTopics reports whether the history records the type's messages by topic too.
-func (m Mapping) KeepsTopics() bool {
-	if m.Preset == "" {
-		return false
-	}
+// Adopts reports whether the type's retained messages always register devices.
+func (m Mapping) Adopts() bool {
 	preset, _ := PresetNamed(m.Preset)
-	return preset.KeepsTopics
+	return preset.Adopts
 }
 
 func unknownPreset(name string) error {

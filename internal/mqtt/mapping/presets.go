@@ -149,7 +149,7 @@ var Presets = []Preset{
 	{
 		Name: Hemtjanst, Title: "Hemtjänst",
 		Mapping: Mapping{Metadata: []string{"device/+", "announce/#"}, ConvertIDs: true},
-		Shared:  true, Discovers: true, KeepsTopics: true,
+		Shared:  true, Discovers: true, Adopts: true,
 	},
 }
 

@@ -122,6 +122,3 @@ func (t *Table) overlapRemedy(typ, other string) string {
 	}
 	return "make one of them more specific, or share the topics by a condition with --from " + other + " --where"
 }
-
-// TemplateFilters returns the filters of a type's templates for events.
-func (t *Table) TemplateFilters(typ string) []string { return t.filters(typ, Events) }

@@ -18,7 +18,7 @@ const (
 const shadowRoot = "$aws/things/"
 
 var (
-	watsonState = topic.MustFilters("iot-2/type/+/id/+/state/", StateDelta, StateDesired, StateReported)
+	standardState = topic.MustFilters("iot-2/type/+/id/+/state/", StateDelta, StateDesired, StateReported)
 
 	// ShadowDeltas matches the topics on which AWS's shadow service sends differences.
 	ShadowDeltas = topic.MustFilters(ShadowPrefix("+"), "update/delta")[0]
@@ -44,7 +44,7 @@ func (t template) lastLevel() string { return t.levels[len(t.levels)-1].text }
 // StateTopic returns a device's topic with a last level, such as StateDelta, and the levels that name
 // the device in it. name is the device's name in topics. Without such a topic, it returns the zero Name.
 func (t *Table) StateTopic(typ, name, last string) (_ topic.Name, deviceLevels []int) {
-	if t.IsWatson() {
+	if t.UsesStandard(typ) {
 		filled, _ := topic.ParseName("iot-2/type/" + typ + "/id/" + name + "/state/" + last) // zero with an error
 		return filled, nil
 	}
@@ -64,8 +64,8 @@ func (t *Table) StateTopic(typ, name, last string) (_ topic.Name, deviceLevels [
 // MatchState returns the match of a topic of desired state, with the device's ID in place of its
 // name, and with the last level as its Suffix.
 func (t *Table) MatchState(name topic.Name) (Match, bool) {
-	if t.IsWatson() {
-		if !slices.ContainsFunc(watsonState, func(f topic.Filter) bool { return f.Match(name) }) {
+	if t.IsStandard(name) {
+		if !slices.ContainsFunc(standardState, func(f topic.Filter) bool { return f.Match(name) }) {
 			return Match{}, false
 		}
 		l := strings.Split(name.String(), "/")
@@ -81,11 +81,16 @@ func (t *Table) MatchState(name topic.Name) (Match, bool) {
 
 // StateFilters returns the filters of all topics of desired state, except those of shadows. Do not modify them.
 func (t *Table) StateFilters() []topic.Filter {
-	switch {
-	case t == nil:
+	if t.Standard().Empty() {
+		return t.MappedStateFilters()
+	}
+	return slices.Concat(t.stateFilters, standardState)
+}
+
+// MappedStateFilters is StateFilters without the standard topics.
+func (t *Table) MappedStateFilters() []topic.Filter {
+	if t == nil {
 		return nil
-	case t.IsWatson():
-		return watsonState
 	}
 	return t.stateFilters
 }

@@ -29,7 +29,7 @@ type Match struct {
 
 // EventName returns the name of the event, for those who keep events by name.
 func (m Match) EventName() string {
-	if m.Format != "" { // Watson's topics always name it
+	if m.IsStandard() {
 		return m.Name
 	}
 	for _, name := range []string{m.Name, m.Channel, m.Suffix} {
@@ -61,7 +61,10 @@ type Table struct {
 	entries []entry             // in the order in which they are tried
 	byRoot  map[string][]entry  // for each first level that a template fixes, those that apply to it
 	others  []entry             // those that apply to any other first level
-	watson  bool
+
+	standard       auth.StandardTopics
+	onlyStandard   bool
+	grantTemplates []auth.Template
 
 	decoders decoder.Set
 	sharing  map[string][]string // see Sharing
@@ -74,11 +77,7 @@ type Table struct {
 	nearMisses   []NearMiss
 }
 
-// Watson is the table of every iot-2 organisation, whose topics name the type too.
-// An organisation with decoders has a copy, so call IsWatson instead of comparing.
-var Watson = &Table{watson: true}
-
-// NewTable returns the table of an organisation's types. It refuses mappings that are
+// NewTable returns the table of some mappings, without standard topics. It refuses mappings that are
 // malformed, but does not look for overlaps: see Check.
 func NewTable(types map[string]*Mapping) (*Table, error) {
 	t := &Table{types: types, byRoot: map[string][]entry{}}
@@ -118,15 +117,21 @@ func NewTable(types map[string]*Mapping) (*Table, error) {
 			t.byRoot[root] = t.entriesBelow(root)
 		}
 	}
+	t.grantTemplates = t.newGrantTemplates()
 	return t, nil
+}
+
+// isTaken reports whether a template fixes a first level, so that those which yield do not apply to it.
+func (t *Table) isTaken(root string) bool {
+	return slices.ContainsFunc(t.entries, func(e entry) bool {
+		text, fixed := e.root()
+		return fixed && text == root && e.role != Ignore
+	})
 }
 
 // entriesBelow returns the entries that apply to a first level.
 func (t *Table) entriesBelow(root string) []entry {
-	taken := slices.ContainsFunc(t.entries, func(e entry) bool {
-		text, fixed := e.root()
-		return fixed && text == root && e.role != Ignore
-	})
+	taken := t.isTaken(root)
 	return slices.DeleteFunc(slices.Clone(t.entries), func(e entry) bool {
 		text, fixed := e.root()
 		return fixed && text != root || e.yields && taken
@@ -141,6 +146,9 @@ func (t *Table) Check(typ string) error {
 	for _, mine := range t.entries {
 		if mine.typ != t.First(typ) || mine.role == Ignore {
 			continue
+		}
+		if err := t.checkStandard(mine); err != nil {
+			return err
 		}
 		for _, other := range t.entries {
 			if other.typ != mine.typ && other.role != Ignore && conflict(mine, other) {
@@ -179,16 +187,19 @@ func (t *Table) Of(typ string) *Mapping {
 }
 
 // HasDevices reports whether any topic can belong to a device.
-func (t *Table) HasDevices() bool { return t.IsWatson() || len(t.Mapped()) > 0 }
+func (t *Table) HasDevices() bool { return !t.Standard().Empty() || len(t.Mapped()) > 0 }
 
 // IsDevice reports whether a source of readings is a device, as TYPE:ID, and not a topic.
 func (t *Table) IsDevice(source string) bool {
-	if t == nil || t.watson {
+	if t == nil || t.onlyStandard {
 		return t != nil
 	}
 	typ, id, _ := strings.Cut(source, ":")
 	id, _ = CutFormer(id)
 	_, exists := t.types[typ]
+	if t.standard.All { // then the table knows only the types with a mapping
+		exists = auth.CheckName("", typ) == nil
+	}
 	return exists && auth.CheckDeviceID("", id) == nil
 }
 
@@ -197,8 +208,8 @@ func (t *Table) Match(name topic.Name) (Match, bool) {
 	switch {
 	case t == nil:
 		return Match{}, false
-	case t.watson:
-		return matchWatson(name.String())
+	case t.onlyStandard || t.IsStandard(name):
+		return matchStandard(name.String())
 	}
 	root, _, _ := strings.Cut(name.String(), "/")
 	var ignored Match
@@ -222,7 +233,7 @@ func (t *Table) Event(name topic.Name) (Match, bool) {
 	if !ok || m.Role != Events {
 		return Match{}, false
 	}
-	if !t.watson {
+	if !t.onlyStandard && !t.IsStandard(name) {
 		m.Device, ok = t.types[m.Type].DeviceID(m.Device)
 	}
 	return m, ok
@@ -236,27 +247,8 @@ func (t *Table) candidates(root string) []entry {
 	return t.others
 }
 
-// matchWatson reads iot-2/type/TYPE/id/DEVICE/evt/EVENT/fmt/FORMAT.
-func matchWatson(name string) (Match, bool) {
-	var l [9]string
-	more := true
-	for i := range l {
-		if !more {
-			return Match{}, false
-		}
-		l[i], name, more = strings.Cut(name, "/")
-	}
-	if more || l[0] != "iot-2" || l[5] != "evt" {
-		return Match{}, false
-	}
-	return Match{Type: l[2], Role: Events, Device: l[4], Name: l[6], Format: l[8]}, true
-}
-
-// Filters returns the filters to subscribe to for everything that the types send.
+// Filters returns the filters to subscribe to for everything that the types send on the topics of their mappings.
 func (t *Table) Filters() []string {
-	if t.IsWatson() {
-		return t.EventFilters("+")
-	}
 	if t.Discovers() {
 		return t.AllFilters()
 	}
@@ -271,16 +263,28 @@ func (t *Table) MetadataFilters() []string { return t.filters("+", Metadata) }
 
 // EventFilters returns the filters to subscribe to for the events of a type or, with "+", of all types.
 func (t *Table) EventFilters(typ string) []string {
-	if t.IsWatson() {
-		return []string{"iot-2/type/" + typ + "/id/+/evt/+/fmt/+"}
-	}
-	return t.filters(typ, Events)
+	return append(t.filters(typ, Events), t.standardEvents(typ)...)
 }
+
+// UsualEventFilters is EventFilters without the standard events of the types that have a mapping, for suggestions to people.
+func (t *Table) UsualEventFilters(typ string) []string {
+	usesStandard := t.UsesStandard(typ)
+	if typ == "+" {
+		usesStandard = t.Standard().All || slices.ContainsFunc(slices.Collect(t.Standard().Types.All()), t.UsesStandard)
+	}
+	if usesStandard {
+		return t.EventFilters(typ)
+	}
+	return t.MappedEventFilters(typ)
+}
+
+// MappedEventFilters is EventFilters without the standard events.
+func (t *Table) MappedEventFilters(typ string) []string { return t.filters(typ, Events) }
 
 // HasEvent reports whether an event of a type can have a name, as Match.EventName gives it.
 func (t *Table) HasEvent(typ, name string) bool {
-	if t == nil || t.watson {
-		return t.IsWatson()
+	if t.Of(typ) == nil {
+		return t.UsesStandard(typ)
 	}
 	for _, e := range t.entries {
 		if e.typ != t.First(typ) || e.role != Events {
@@ -322,5 +326,11 @@ func (t *Table) Equal(other *Table) bool {
 	if t == nil || other == nil {
 		return t == other
 	}
-	return t.watson == other.watson && t.decoders.Equal(other.decoders) && reflect.DeepEqual(t.types, other.types)
+	if t.onlyStandard != other.onlyStandard || t.standard.All != other.standard.All {
+		return false
+	}
+	if !slices.Equal(slices.Collect(t.standard.Types.All()), slices.Collect(other.standard.Types.All())) {
+		return false
+	}
+	return t.decoders.Equal(other.decoders) && reflect.DeepEqual(t.types, other.types)
 }

@@ -205,6 +205,8 @@ var rules = []About{
 	{"incident.reminder", Event, "An incident is waiting for an update", Low, Subscribers, "/incidents",
 		"Its lead should send an update or close it on the Incidents page."},
 	{"alarm.low", Condition, "Alarm", Low, Subscribers, "/alarms", "Check the device, and acknowledge the alarm on the Alarms page."},
+	{"user.open", Event, "MQTT users are not limited by the organisation's rules", Low, Owners, "/users",
+		"If such a user does not need every topic, remove its own rules."},
 	{"device.unmapped", Event, "Messages could not be given to a device", Low, OwnersByDefault, "/devices/types",
 		"Register the device, or change the topics of its type. The messages were still delivered."},
 	{"history.gap", Event, "The history may have a gap", Low, OwnersByDefault, "",

@@ -12,7 +12,8 @@ func TestEveryRuleIsExplained(t *testing.T) {
 	seen := map[string]bool{}
 	for _, file := range []string{"failure.go", "../../incident/updates.go", "rule.go", "certificates.go", "storage.go", "alarm.go", "hourly_limit.go", "../../ota/artifact/state.go", "../../ota/artifact/root_status.go", "../../ota/rollout/advance.go", "../../operations/backup/alerts.go", "../../edge/hub/alerts.go", "../../telemetry/history/notices.go", "../../operations/queueadmin/warn.go",
 		"../../operations/backup/held.go", "expiry.go", "../../automation/alarms.go", "../../automation/run.go", "sign_in_providers.go",
-		"../../web/api/leavers.go", "clones.go", "drops.go", "memberships.go", "trouble.go", "../../services/build.go", "../../services/limits.go", "../../server/node/cluster_alert.go",
+		"../../web/api/leavers.go", "clones.go", "drops.go", "memberships.go", "trouble.go", "../../services/build.go", "../../services/limits.go", "../../services/open_users.go",
+		"../../server/node/cluster_alert.go",
 		"../../integration/route/delivery/alerts.go", "../../operations/keys/watch.go", "../../telemetry/history/recorder.go",
 		"../../telemetry/history/room.go", "../../iam/access/owner_alerts.go", "../../telemetry/alarm/group.go",
 		"../../integration/route/delivery/stop.go", "../../integration/route/delivery/commits.go"} {

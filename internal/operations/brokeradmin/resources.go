@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/client"
+	"github.com/keepmq/keepmq/internal/base/nameset"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
@@ -30,14 +32,33 @@ var Resources = []resource.Resource{{
 }}
 
 func importRetained(ctx context.Context, im resource.Importer) error {
-	if im.Target().Profile == "iot-2" { // there they are the server's
-		return nil
+	standard, err := importedStandardTopics(ctx, im)
+	if err != nil {
+		return err
 	}
 	return im.Run(ctx, resource.Step{
 		Part: "retained", Label: "retained messages", Name: "{topic}", Parallel: true,
-		When:  func(message resource.Object) bool { return !message.Expired(time.Now()) },
+		When: func(message resource.Object) bool {
+			return !message.Expired(time.Now()) && !standard.Has(message.Text("topic")) // there they are the server's
+		},
 		Apply: importMessage,
 	})
+}
+
+// importedStandardTopics returns the standard topics of the new organisation.
+func importedStandardTopics(ctx context.Context, im resource.Importer) (auth.StandardTopics, error) {
+	var org client.Org
+	if err := im.Call(ctx, http.MethodGet, "", nil, &org); err != nil || org.Watson {
+		return auth.StandardTopics{All: true}, err
+	}
+	var types []string
+	err := im.List(ctx, "/types", func(typ resource.Object) error {
+		if !typ.Is("own_topics_only") {
+			types = append(types, typ.Text("id"))
+		}
+		return nil
+	})
+	return auth.StandardTopics{Types: nameset.Of(types...)}, err
 }
 
 // importMessage marks a message as replayed, because its device may be offline or deleted by now.

@@ -162,7 +162,7 @@ func (s *Service) SetRetained(ctx context.Context, a iam.Actor, org auth.OrgID, 
 		return err
 	}
 	if !grant.Retain() {
-		return errs.E(errs.Denied, "in an iot-2 organisation, retained messages are the server's own and cannot be set")
+		return errs.E(errs.Denied, "on the standard topics, retained messages are the server's own and cannot be set")
 	}
 	name, err := topic.ParseName(r.Topic)
 	if err != nil {

@@ -28,7 +28,7 @@ func (s *Service) DeleteRetained(ctx context.Context, a iam.Actor, org auth.OrgI
 		return 0, err
 	}
 	if !grant.Retain() {
-		return 0, errs.E(errs.Denied, "in an iot-2 organisation, retained messages are the server's own and cannot be deleted")
+		return 0, errs.E(errs.Denied, "on the standard topics, retained messages are the server's own and cannot be deleted")
 	}
 	names, err := s.deletable(ctx, grant, filter)
 	if err != nil || dryRun || len(names) == 0 {
@@ -60,7 +60,7 @@ func (s *Service) deletable(ctx context.Context, grant *auth.Grant, filter strin
 		if err != nil {
 			return nil, err
 		}
-		if !grant.Receives(info.Topic) {
+		if !grant.Receives(info.Topic) || !grant.RetainsOn(info.Topic) {
 			continue
 		}
 		if err := grant.Allow(auth.Publish, info.Topic); err != nil {
@@ -103,6 +103,10 @@ func (s *Service) clear(ctx context.Context, a iam.Actor, grant *auth.Grant, nam
 func (s *Service) publishRetained(ctx context.Context, grant *auth.Grant, m *engine.Message, done func(error)) {
 	if err := grant.Allow(auth.Publish, m.Topic); err != nil {
 		done(err)
+		return
+	}
+	if !grant.RetainsOn(m.Topic) {
+		done(errs.E(errs.Denied, "on the standard topics, retained messages are the server's own"))
 		return
 	}
 	m.From = grant.Principal()

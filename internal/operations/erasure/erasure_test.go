@@ -188,16 +188,20 @@ func TestIDIsReusedWhileEventsAreQueued(t *testing.T) {
 	})
 }
 
-func TestMappingRegistersTheIDAgain(t *testing.T) {
+func TestMappingLeavesADeletedIDToAPerson(t *testing.T) {
 	w := newWorld(t, records.ProfilePlain)
 	w.whileQueued(1, func() {
 		w.delete()
 		w.publish(2)
 	})
+	w.has("b=1")
+	w.create()
+	w.record(2)
 	w.has("b=2 b~=1")
 	if report := require.Value(w.Erase(w.ctx, admin, org, pump)); !strings.Contains(report.Remains[0], "pump:b~") {
 		t.Errorf("the earlier device is not named: %q", report.Remains)
 	}
+	w.create()
 	w.record(3)
 	w.has("b=3 b~=1")
 }

@@ -74,12 +74,16 @@ func (s *Service) findRetained(ctx context.Context, org auth.OrgID, all []record
 			names = append(names, m.Topic)
 		}
 	}
-	if !settings.Table.IsWatson() {
-		err = s.History.Mapper.EachRetained(ctx, org, settings.Table, consider)
-		return names, err
+	if !settings.Table.OnlyStandard() {
+		if err := s.History.Mapper.EachRetained(ctx, org, settings.Table, consider); err != nil {
+			return nil, err
+		}
 	}
 	for source := range bySource {
 		typ, id, _ := strings.Cut(source, ":")
+		if !settings.Table.Standard().HasType(typ) {
+			continue
+		}
 		filter, err := topic.ParseFilter("iot-2/type/" + typ + "/id/" + id + "/#")
 		if err != nil {
 			return nil, err

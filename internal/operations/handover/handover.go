@@ -100,6 +100,9 @@ func (s *Service) HandOver(ctx context.Context, a iam.Actor, org auth.OrgID, r R
 		}
 	}
 	result.Notes = append(result.Notes, credentialNotes(r.NewCredentials, certified, outside)...)
+	if note := devices.SharedClientNote(result.Device); note != "" && (r.DryRun || !r.NewCredentials) { // a rotation says it too
+		result.Notes = append(result.Notes, note+".")
+	}
 	if senders != "" {
 		result.Notes = append(result.Notes, "These name the device, and go on sending its data to the same recipients: "+senders+".")
 	}

@@ -39,7 +39,7 @@ func (s *Service) compare(ctx context.Context, a iam.Actor, org auth.OrgID, in I
 	if err := in.check(); err != nil {
 		return nil, err
 	}
-	c := &comparison{session: x, in: in, doc: readDocument(s.kinds, x.profile, in), live: map[*kind]map[string]*live{}}
+	c := &comparison{session: x, in: in, doc: readDocument(s.kinds, in), live: map[*kind]map[string]*live{}}
 	c.versions, c.renames = map[string]string{}, resource.Renames{}
 	c.notes = c.doc.notes
 	if !c.doc.allows(org, x.orgName) {
@@ -152,8 +152,27 @@ func (c *comparison) newChange(e *entry, before *live) *change {
 			}
 		}
 	}
+	if field := omittedLimit(before.content(), fields); field != "" && slices.Contains(limitedSections, e.kind.Name) {
+		c.doc.failAt(e, field, "%s is missing, which would lift its limit to groups; add it, write groups: [], or remove the group with the item's set command", field)
+	}
 	x.after = e.kind.canonical(c.portable(e.kind, fields))
 	return x
+}
+
+// limitedSections are those whose items would act on, or tell of, every customer's devices without their groups.
+var limitedSections = []string{"alarm_rules", "automations", "choice", "contacts"}
+
+// omittedLimit returns the field that limits a stored item to groups, if the wanted one names nothing in its place.
+func omittedLimit(stored, wanted resource.Object) string {
+	namesOthers := slices.ContainsFunc([]string{"device", "devices", "type"}, func(field string) bool {
+		return wanted[field] != nil && !bytes.Equal(wanted[field], stored[field])
+	})
+	for _, field := range []string{"group", "groups"} {
+		if stored.Has(field) && wanted[field] == nil && !namesOthers {
+			return field
+		}
+	}
+	return ""
 }
 
 func (c *comparison) addIfDifferent(x *change) {

@@ -52,9 +52,8 @@ type entry struct {
 
 // A document is the combined content of all files.
 type document struct {
-	kinds   []*kind
-	profile string
-	values  map[string]string
+	kinds  []*kind
+	values map[string]string
 
 	name     string
 	pins     []pin
@@ -71,8 +70,8 @@ type document struct {
 }
 
 // readDocument reads all files, and collects their mistakes.
-func readDocument(kinds []*kind, profile string, in Input) *document {
-	d := &document{kinds: kinds, profile: profile, values: in.Values, entries: map[*kind][]*entry{}, byKey: map[itemKey]*entry{}}
+func readDocument(kinds []*kind, in Input) *document {
+	d := &document{kinds: kinds, values: in.Values, entries: map[*kind][]*entry{}, byKey: map[itemKey]*entry{}}
 	for _, file := range slices.Sorted(maps.Keys(in.Files)) {
 		d.file = safetext.Mask(file)
 		if err := d.readFile(in.Files[file]); err != nil {
@@ -129,8 +128,6 @@ func (d *document) readSection(key, n *yaml.Node) {
 		return
 	case k == nil:
 		d.fail(key, "there is no section %.60q; there are: %s", key.Value, strings.Join(namesOf(d.kinds), ", "))
-	case !k.existsIn(d.profile):
-		d.fail(key, "%s is for organisations with the profile %s, and this one has %s; move it to a file of its own", k.Name, k.Profile, d.profile)
 	case isNull(n): // as in a file that was cut off; it would reset a setting, or let --prune delete
 		d.fail(key, `%s has no content; remove the line, or write "%[1]s: %s" if it is meant to be empty`, k.Name, k.empty())
 	case k.Key == "":

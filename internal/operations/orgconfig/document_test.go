@@ -40,7 +40,7 @@ func roundTrip(kinds []*kind, fields resource.Object) error {
 	if err != nil {
 		return err
 	}
-	d := readDocument(kinds, "", Input{Files: map[string]string{"f": string(text) + "\nname: next\n"}})
+	d := readDocument(kinds, Input{Files: map[string]string{"f": string(text) + "\nname: next\n"}})
 	if len(d.mistakes) > 0 {
 		return fmt.Errorf("%v in\n%s", d.mistakes, text)
 	}
@@ -72,7 +72,7 @@ func FuzzDocument(f *testing.F) {
 	f.Add("gadgets:\n- name: a\n  label: |+\n    text\n\n")
 	kinds := gadgets(f)
 	f.Fuzz(func(t *testing.T, text string) {
-		d := readDocument(kinds, "", Input{Files: map[string]string{"f": text}, Values: map[string]string{"env:A": "value"}})
+		d := readDocument(kinds, Input{Files: map[string]string{"f": text}, Values: map[string]string{"env:A": "value"}})
 		for _, e := range d.byKey {
 			if err := roundTrip(kinds, e.fields); err != nil && !e.invalid {
 				t.Fatal(err)
@@ -105,7 +105,7 @@ func TestLoadFolder(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Fatalf("got %+v, %v", got, err)
 	}
-	if d := readDocument(gadgets(t), "", got); len(d.mistakes) > 0 {
+	if d := readDocument(gadgets(t), got); len(d.mistakes) > 0 {
 		t.Error(d.mistakes)
 	}
 }
@@ -147,7 +147,7 @@ func TestReferenceInsideJSON(t *testing.T) {
 		`{deploy: {env: PW, n: 1}}`:   {},
 		`{properties: {env: {a: b}}}`: {},
 	} {
-		d := readDocument(gadgets(t), "", Input{Files: map[string]string{"f": "gadgets: [{name: a, spec: " + spec + "}]"}, Values: values})
+		d := readDocument(gadgets(t), Input{Files: map[string]string{"f": "gadgets: [{name: a, spec: " + spec + "}]"}, Values: values})
 		if len(d.mistakes) != want.mistakes || len(d.notes) != want.notes {
 			t.Errorf("%s has the mistakes %v and the notes %q", spec, d.mistakes, d.notes)
 		}

@@ -46,9 +46,6 @@ func (s *Service) Dump(ctx context.Context, a iam.Actor, org auth.OrgID) (Config
 	d := dumper{session: x, variables: map[string]int{}, live: map[*kind]map[string]*live{}}
 	var sections []string
 	for _, k := range s.kinds {
-		if !k.existsIn(x.profile) {
-			continue
-		}
 		text, err := d.section(ctx, k)
 		switch {
 		case errs.CodeOf(err) == errs.Denied: // all of it, because applying a part of an item would remove the rest

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"maps"
 
-	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 )
 
@@ -22,7 +21,7 @@ func (s *session) concrete(k *kind, fields resource.Object) resource.Object {
 }
 
 func (s *session) replaceFirstLevel(k *kind, fields resource.Object, from, to string) resource.Object {
-	if s.profile != records.ProfileHome {
+	if !s.hemtjanst {
 		return fields
 	}
 	out := maps.Clone(fields)

@@ -183,8 +183,6 @@ func (k *kind) title(name string) string {
 	return k.Name
 }
 
-func (k *kind) existsIn(profile string) bool { return k.Profile == "" || k.Profile == profile }
-
 func (k *kind) defaults() resource.Object {
 	defaults := resource.Object{}
 	for name, field := range k.schema.Properties {

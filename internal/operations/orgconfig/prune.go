@@ -87,9 +87,6 @@ func (c *comparison) checkUnused(ctx context.Context) error {
 		}
 	}
 	for _, k := range c.kinds {
-		if !k.existsIn(c.profile) {
-			continue
-		}
 		for _, e := range c.doc.entries[k] {
 			check(e.itemKey, e.fields)
 			for _, child := range e.children {

@@ -59,11 +59,11 @@ var errTooLong = errs.E(errs.Conflict, "this takes too long for one request; try
 // A session is the work of one request. It implements resource.API.
 type session struct {
 	*Service
-	actor   iam.Actor
-	org     auth.OrgID
-	orgName string
-	profile string
-	allowed []string // the actor's permissions
+	actor     iam.Actor
+	org       auth.OrgID
+	orgName   string
+	hemtjanst bool
+	allowed   []string // the actor's permissions
 }
 
 // open refuses an account that is limited to groups. Such an account sees only a part of each setting, and must not treat that as the whole.
@@ -80,7 +80,7 @@ func (s *Service) open(ctx context.Context, a iam.Actor, org auth.OrgID) (*sessi
 		return nil, iam.Outage.Wrap(err)
 	}
 	s.once.Do(func() { s.kinds, s.kindsErr = newKinds(s.Sections, s.OpenAPI()) })
-	return &session{Service: s, actor: a, org: org, orgName: o.Name, profile: o.Profile, allowed: allowed.Names()}, s.kindsErr
+	return &session{Service: s, actor: a, org: org, orgName: o.Name, hemtjanst: o.Hemtjanst, allowed: allowed.Names()}, s.kindsErr
 }
 
 func (s *session) mayChange(k *kind) bool { return slices.Contains(s.allowed, k.Permission) }

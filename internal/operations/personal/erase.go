@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/audit"
@@ -178,12 +179,13 @@ func editName(known identifiers, x sealed.Cell) (string, bool) {
 	return strings.TrimSuffix(x.Value, name) + known.pseudonym(), true
 }
 
-type storedAlert struct{ org, id, summary string }
+type storedAlert struct{ org, id, rule, summary string }
 
 func alertsAbout(ctx context.Context, tx *store.Tx, person string) ([]storedAlert, error) {
 	subject := "person:" + person
-	fields := func(x *storedAlert) []any { return []any{&x.org, &x.id, &x.summary} }
-	return store.Collect(ctx, tx, fields, `SELECT org, id, summary FROM alert WHERE subject IN ($1, $2)`, sealed.AlertSubject.Hash(tx, subject), subject)
+	fields := func(x *storedAlert) []any { return []any{&x.org, &x.id, &x.rule, &x.summary} }
+	const q = `SELECT org, id, rule, summary FROM alert WHERE subject IN ($1, $2)`
+	return store.Collect(ctx, tx, fields, q, sealed.AlertSubject.Hash(tx, subject), subject)
 }
 
 // eraseAlerts removes the networks and programs that alerts about a person quote.
@@ -193,6 +195,9 @@ func eraseAlerts(ctx context.Context, tx *store.Tx, person string) error {
 		return err
 	}
 	for _, x := range alerts {
+		if x.rule == access.RuleLeft {
+			continue // it lists the organisation's secrets that still work, and loses only the person's name, like any text
+		}
 		const q = `UPDATE alert SET summary = $3 WHERE org = $1 AND id = $2`
 		if err := sealed.Exec(ctx, tx, q, x.org, x.id, sealed.AlertSummary.Arg(removedSummary, x.org, x.id)); err != nil {
 			return err

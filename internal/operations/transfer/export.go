@@ -146,7 +146,7 @@ type export struct {
 }
 
 // laterFields are the fields that export.kept holds.
-var laterFields = []string{"type", "id", "name", "device", "version", "state", "profile"}
+var laterFields = []string{"type", "id", "name", "device", "version", "state"}
 
 func (x *export) create(name string) (io.Writer, error) {
 	w, err := x.zip.CreateHeader(&zip.FileHeader{Name: name, Method: zip.Deflate, Modified: x.manifest.Created})
@@ -157,9 +157,6 @@ func (x *export) create(name string) (io.Writer, error) {
 }
 
 func (x *export) writePart(ctx context.Context, p resource.Part) error {
-	if p.Profile != "" && p.Profile != x.kept["organisation"][0].Text("profile") {
-		return nil
-	}
 	isParent := slices.ContainsFunc(catalog.Parts, func(child resource.Part) bool { return child.Parent == p.Name && child.Devices == "" })
 	neededLater := isParent || slices.Contains([]string{"organisation", "artifacts"}, p.Name)
 	var lines *json.Encoder

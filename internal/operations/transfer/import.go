@@ -128,7 +128,6 @@ func (im *importer) Target() resource.Target {
 	return resource.Target{
 		ID:         im.report.Org,
 		ExportedID: im.archive.Manifest.Org,
-		Profile:    im.archive.organisation.Text("profile"),
 		Anonymised: im.options.Anonymise,
 	}
 }

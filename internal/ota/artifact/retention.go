@@ -181,7 +181,7 @@ func (s *Service) watchDeletions(ctx context.Context) {
 			if err != nil || change.Kind != auth.AnyKind || change.Org == "" {
 				continue
 			}
-			if _, err := s.Orgs.ProfileOf(ctx, change.Org); errs.CodeOf(err) == errs.NotFound {
+			if _, err := s.Orgs.TopicsOf(ctx, change.Org); errs.CodeOf(err) == errs.NotFound {
 				s.tenants.Delete(change.Org)
 				s.Tidy()
 			}

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
@@ -58,8 +57,8 @@ func (p *portTLS) webCertificate(h *tls.ClientHelloInfo) (*tls.Certificate, erro
 	if err != nil {
 		return cert, nil //nolint:nilerr // it is some other name
 	}
-	profile, _ := p.registry.Orgs.ProfileOf(h.Context(), org) // empty if there is none, or it cannot be read
-	if profile != records.ProfileIoT2 || !p.orgNames.add(host) {
+	settings, _ := p.registry.Orgs.TopicsOf(h.Context(), org) // zero if there is none, or it cannot be read
+	if !settings.Watson || !p.orgNames.add(host) {
 		return cert, nil
 	}
 	if err := p.renewCertificate(h.Context()); err != nil {

@@ -25,8 +25,6 @@ type Section struct {
 	ByName bool
 	// WarnsAbout is a later section on which the field warning of an item depends. Apply reads that field after the section's changes.
 	WarnsAbout string
-	// Profile is the profile of the organisations that have the section; "": all.
-	Profile string
 
 	// Lists of fields, separated by white space.
 	Omit      string // these are not configuration

@@ -20,9 +20,8 @@ type Part struct {
 	// for the devices that have a line. An export asks the API only about devices that meet it.
 	Devices string
 
-	Profile  string // of the organisations that have it; "": all
-	Optional bool   // the API answers 404 until it is set, as it may for any nested part
-	NoStep   bool   // it has no Step and no Reminder: it is for the record, or is read by another part's step
+	Optional bool // the API answers 404 until it is set, as it may for any nested part
+	NoStep   bool // it has no Step and no Reminder: it is for the record, or is read by another part's step
 }
 
 // WithRowIn returns the Part.Devices that have a row in any of some tables with the columns org, type and device.
@@ -123,7 +122,6 @@ type Importer interface {
 // A Target is the organisation that an import creates.
 type Target struct {
 	ID, ExportedID string
-	Profile        string
 	Anonymised     bool // it is a copy for development
 }
 

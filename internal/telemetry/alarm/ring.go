@@ -178,13 +178,13 @@ func (b *board) stillApplying(ctx context.Context, tx *store.Tx, batch []change)
 	if err != nil {
 		return nil, err
 	}
-	var profile string
-	if err := tx.QueryRowContext(ctx, `SELECT profile`+records.FromOrg, b.org).Scan(&profile); err != nil {
+	var ownTopics bool
+	if err := tx.QueryRowContext(ctx, `SELECT own_topics`+records.FromOrg, b.org).Scan(&ownTopics); err != nil {
 		return nil, err
 	}
 	exempt := func(c change) bool {
 		name := records.SplitName(c.source)
-		isTopic := profile != records.ProfileIoT2 && (!slices.Contains(types, name.Type) || auth.CheckDeviceID("device", name.ID) != nil)
+		isTopic := ownTopics && (!slices.Contains(types, name.Type) || auth.CheckDeviceID("device", name.ID) != nil)
 		return !r.hasMembers() && (c.byEvent || isTopic)
 	}
 	members, err := r.membersAmong(ctx, tx, b.org, sourcesOf(slices.DeleteFunc(slices.Clone(batch), exempt)))

@@ -98,7 +98,8 @@ func (r Rule) check() error {
 	refuse(strings.Trim(r.Name, ". ") == "" || !safetext.IsLine(r.Name, 80),
 		"the name must have 1 to 80 characters, without control characters and not only dots")
 	refuse(count(r.kinds()...) != 1, "give one condition: above, below, both for a range, rate, equals, or silent")
-	refuse(count(r.Source != "", r.Type != "", r.Group != "") > 1, "give at most one of device, type and group")
+	refuse(count(r.Source != "", r.Type != "", r.Group != "") > 1,
+		"give at most one of device, type and group; to lift a rule's limit to its group, add --remove group")
 	refuse(r.Source != "" && r.Where != "", "give either a device or where")
 	refuse(!safetext.IsLine(r.Type, 200) || !safetext.IsLine(r.Group, 200),
 		"the type or group must be one line of at most 200 characters")

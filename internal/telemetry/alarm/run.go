@@ -11,8 +11,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/health"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -158,7 +158,7 @@ func (s *Service) publishRound(ctx context.Context) (failed error) {
 }
 
 func (s *Service) publishChanges(ctx context.Context, org auth.OrgID) error {
-	profile, err := s.Orgs.ProfileOf(ctx, org)
+	topics, err := s.Access.Topics(ctx, org)
 	if err != nil {
 		return err
 	}
@@ -183,7 +183,7 @@ func (s *Service) publishChanges(ctx context.Context, org auth.OrgID) error {
 			a.State, a.Cleared = Active, time.Time{}
 		}
 		report := func(err error) { results <- result{a.ID, a.State, err} }
-		m, err := a.message(profile)
+		m, err := a.message(topics)
 		if err != nil {
 			report(err)
 			continue
@@ -227,9 +227,9 @@ func (s *Service) markPublished(ctx context.Context, org auth.OrgID, byState map
 	})
 }
 
-func (a Alarm) message(profile string) (m *engine.Message, err error) {
+func (a Alarm) message(topics *mapping.Table) (m *engine.Message, err error) {
 	name := a.Source + "/alarm"
-	if typ, id, _ := strings.Cut(a.Source, ":"); profile == records.ProfileIoT2 {
+	if typ, id, _ := strings.Cut(a.Source, ":"); topics.Standard().All && topics.IsDevice(a.Source) {
 		name = "iot-2/type/" + typ + "/id/" + id + "/alarm"
 	}
 	m = &engine.Message{Org: a.org, QoS: 1, NeverRefused: true, From: auth.Principal{Org: a.org, Kind: auth.System, ID: auth.AlarmService}}

@@ -59,6 +59,15 @@ type Link struct {
 	reach    *iam.Reach // nil only if its maker had gone before stored format 20
 }
 
+// Within returns the groups to which the link is limited through its maker, or none.
+func (l Link) Within() []string {
+	if l.reach == nil {
+		return nil
+	}
+	_, groups := l.reach.Held().Reach(rbac.DeviceRead)
+	return groups
+}
+
 // LinkURL returns the address of the link with a token.
 func (s *Service) LinkURL(org auth.OrgID, token secret.String) string {
 	return s.URL() + "/shared/" + string(org) + "/" + token.Reveal()

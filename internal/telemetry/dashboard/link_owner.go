@@ -129,7 +129,7 @@ func (s *Service) listOwnedLinks(ctx context.Context, tx *store.Tx, org auth.Org
 			continue
 		}
 		b := access.Belonging{Kind: "link", ID: l.ID, Name: l.Name, Owner: l.Maker, Secret: true, Uses: linkScope, Needs: rbac.Of(rbac.EventReceive),
-			Note: "they know its address, which opens a dashboard without an account"}
+			Groups: l.Within(), Note: "they know its address, which opens a dashboard without an account"}
 		if l.Embed != "" {
 			b.Note += "; it is embedded in " + l.Embed
 		}

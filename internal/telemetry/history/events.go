@@ -75,6 +75,7 @@ func (in *intake) parse(ctx context.Context, b *batch, m *engine.Message) error 
 	if m.Replayed {
 		return in.stream.ReadReplayed(ctx, m)
 	}
+	standard := in.settings.Table.IsStandard(m.Topic)
 	events, mapped, err := in.readMapped(ctx, m)
 	if err != nil || !in.settings.Enabled || m.From.Kind == auth.System {
 		return err
@@ -88,8 +89,9 @@ func (in *intake) parse(ctx context.Context, b *batch, m *engine.Message) error 
 			b.add(events[i].Source, &events[i].Event, m.Received)
 		}
 	}
-	if !mapped && (len(m.Payload) > 0 || in.settings.Devices) { // a decoder may read an empty payload
-		in.parseUnmapped(b, m)
+	mapped = mapped || len(events) > 0 && len(in.settings.Topics) == 0 // only a filter has a value recorded by its topic too
+	if !mapped && (len(m.Payload) > 0 || standard) {                   // a decoder may read an empty payload
+		in.parseUnmapped(b, m, standard)
 	}
 	backdate(b.readings[start:], m)
 	return nil
@@ -103,20 +105,23 @@ func (in *intake) readMapped(ctx context.Context, m *engine.Message) (events []m
 	return events, mapped, nil
 }
 
-// parseUnmapped adds the readings of a device on Watson's topics, or else of a topic.
-func (in *intake) parseUnmapped(b *batch, m *engine.Message) {
+// parseUnmapped adds the readings of a device on the standard topics, or else of a topic.
+func (in *intake) parseUnmapped(b *batch, m *engine.Message, standard bool) {
 	source := m.Topic.String()
 	message := reading.Message{Name: "value", Payload: m.Payload, Arrived: m.FirstReceived(), Buffer: b.values}
 	switch {
-	case in.settings.Devices:
-		match, _ := in.settings.Table.Match(m.Topic)
+	case standard:
+		match, isEvent := in.settings.Table.Match(m.Topic)
+		if !isEvent {
+			return
+		}
 		source, message.Name, message.Format = match.Type+":"+match.Device, match.Name, match.Format
 		message.Type, message.Meanings = match.Type, in.meanings[match.Type]
 		if !in.decode(b, m, match, &message) || len(message.Payload) == 0 {
 			return
 		}
-	case (in.stream != nil || in.relay != nil) && !matchesAny(in.topics, m.Topic):
-		return // it is here for a mapping
+	case !matchesAny(in.topics, m.Topic):
+		return // it is here for a type's filter
 	case in.settings.Table.IsDevice(source):
 		b.leaveOut("topic name", "A topic that reads like the name of a device, TYPE:ID, is not recorded. Use another one.")
 		return

@@ -41,8 +41,7 @@ type Settings struct {
 	// Table says which device a topic belongs to.
 	Table *mapping.Table
 
-	types  records.TypeMappings // that Table is made of
-	chosen tsdb.Retention       // the values of Keep that the owner has set; 0 for the others
+	chosen tsdb.Retention // the values of Keep that the owner has set; 0 for the others
 
 	deleted deletedPeriods
 }
@@ -56,12 +55,21 @@ type Change struct {
 	MappedOnly bool // record only devices
 }
 
+// asksForAllTopics reports whether turning the history on also means the topics that belong to no device. It does where
+// nothing else could be meant, as no type has a mapping, and in an export, which would state mapped_only otherwise.
+func (c Change) asksForAllTopics(ctx context.Context, table *mapping.Table) bool {
+	if c.Enabled == nil || !*c.Enabled {
+		return false
+	}
+	return resource.IsImporting(ctx) || !table.Standard().All && len(table.Mapped()) == 0
+}
+
 // filters returns what to subscribe to. Mappings need their topics while history is off too.
 func (s Settings) filters() []string {
-	if s.Devices && !s.Enabled {
-		return nil
-	}
 	all := slices.Concat(s.Table.Filters(), s.Table.NearMissFilters(), s.topicFilters())
+	if s.Enabled {
+		all = append(all, s.Table.StandardEventFilters()...)
+	}
 	if len(all) > maxFilters || slices.Contains(all, "#") {
 		return s.Table.AllFilters()
 	}
@@ -88,7 +96,7 @@ func (s Settings) sameRecording(other Settings) bool {
 
 func (s Settings) check() error {
 	if s.Devices && len(s.Topics) > 0 {
-		return errs.E(errs.Invalid, "topics: this organisation records the events of all its devices; leave them out")
+		return errs.E(errs.Invalid, "topics: this organisation has only the standard topics, whose events it records; leave them out")
 	}
 	for _, t := range s.Topics {
 		if _, err := topic.ParseFilter(t); err != nil || len(s.Topics) > maxTopics || strings.Contains(t, "\n") || strings.HasPrefix(t, "$") {
@@ -110,7 +118,7 @@ func settingsIn(ctx context.Context, tx *store.Tx, only auth.OrgID) (map[auth.Or
 	if err != nil {
 		return nil, err
 	}
-	mappings, err := records.ReadMappings(ctx, tx, only)
+	specs, err := records.ReadTableSpecs(ctx, tx, only)
 	if err != nil {
 		return nil, err
 	}
@@ -124,17 +132,16 @@ func settingsIn(ctx context.Context, tx *store.Tx, only auth.OrgID) (map[auth.Or
 	}
 	all := map[auth.OrgID]Settings{}
 	for _, h := range stored {
-		table, err := records.TopicsOf(h.Profile, mappings[h.Org])
+		table, err := specs[h.Org].Table()
 		if err != nil {
 			return nil, err
 		}
 		all[h.Org] = Settings{
 			Enabled:    h.Enabled,
-			Devices:    h.Profile == records.ProfileIoT2,
+			Devices:    table.OnlyStandard(),
 			Topics:     strings.FieldsFunc(h.Topics, func(r rune) bool { return r == '\n' }),
 			MappedOnly: h.MappedOnly,
 			Table:      table.WithDecoders(decoders[h.Org]),
-			types:      mappings[h.Org],
 			Keep:       Effective(chosenIn(h)),
 			Thinned:    h.Thinned,
 			chosen:     chosenIn(h),
@@ -184,8 +191,10 @@ func (s *Service) Configure(ctx context.Context, a iam.Actor, org auth.OrgID, c 
 		if c.Topics != nil {
 			set.Topics, set.MappedOnly = c.Topics, false
 		}
-		if c.MappedOnly {
+		if c.MappedOnly || set.Devices {
 			set.MappedOnly = true
+		} else if c.asksForAllTopics(ctx, set.Table) {
+			set.MappedOnly = false
 		}
 		if err := set.check(); err != nil {
 			return err
@@ -222,8 +231,7 @@ func (s *Service) Configure(ctx context.Context, a iam.Actor, org auth.OrgID, c 
 	return set, err
 }
 
-// TypeChanged has the recorder follow a change of a device type. An organisation's first mapping
-// turns the history on for its devices, if whoever made it may do that.
+// TypeChanged has the recorder follow a change of a device type.
 func (s *Service) TypeChanged(ctx context.Context, c devices.TypeChange) {
 	ctx = store.ForOrg(context.WithoutCancel(ctx), string(c.Org))
 	s.meanings.Delete(c.Org)
@@ -231,12 +239,8 @@ func (s *Service) TypeChanged(ctx context.Context, c devices.TypeChange) {
 		s.Mapper.Adopt(c.Org, c.Type)
 	}
 	set, err := s.SettingsOf(ctx, c.Org)
-	if err == nil && set.Devices && !c.Decoder {
-		return // its topics are fixed
-	}
-	if err == nil && c.First && !set.Enabled && !resource.IsApplying(ctx) && s.mayManage(ctx, c.By, c.Org) == nil {
-		on := true
-		_, err = s.Configure(ctx, c.By, c.Org, Change{Enabled: &on, Topics: []string{}, MappedOnly: true})
+	if err == nil && set.Devices && !c.Decoder && !c.Standard {
+		return // its topics are the same
 	}
 	s.try(ctx, "follow a device type", errors.Join(err, s.follow(ctx, c.Org)))
 }

@@ -176,7 +176,7 @@ func (s Settings) Covers(source string) bool {
 	if err != nil {
 		return false
 	}
-	if _, mapped := s.Table.Match(name); mapped {
+	if _, mapped := s.Table.Match(name); mapped || s.Table.IsStandard(name) {
 		return false
 	}
 	s.Enabled = true

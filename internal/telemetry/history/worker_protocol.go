@@ -49,24 +49,24 @@ type workerSettings struct {
 	Enabled, Devices, MappedOnly bool
 	Topics                       []string
 	Types                        records.TypeMappings
+	Watson                       bool           `cbor:",omitempty"`
+	Standard                     []string       `cbor:",omitempty"`
 	Decoders                     decoder.Spec   `cbor:",omitempty"`
 	Deleted                      deletedPeriods `cbor:",omitempty"`
 }
 
 func (s Settings) forWorker() *workerSettings {
+	table := s.Table.Spec()
 	return &workerSettings{
-		Enabled: s.Enabled, Devices: s.Devices, MappedOnly: s.MappedOnly, Topics: s.Topics, Types: s.types, Decoders: s.Table.Decoders().Spec(),
-		Deleted: s.deleted,
+		Enabled: s.Enabled, Devices: s.Devices, MappedOnly: s.MappedOnly, Topics: s.Topics, Deleted: s.deleted,
+		Types: table.Types, Watson: table.Watson, Standard: table.Standard, Decoders: table.Decoders,
 	}
 }
 
-func (w workerSettings) settings() (set Settings, err error) {
-	set = Settings{Enabled: w.Enabled, Devices: w.Devices, MappedOnly: w.MappedOnly, Topics: w.Topics, Table: mapping.Watson, deleted: w.Deleted}
-	if !w.Devices {
-		set.Table, err = mapping.NewTable(w.Types)
-	}
-	set.Table = set.Table.WithDecoders(w.Decoders.Set())
-	return set, err
+func (w workerSettings) settings() (Settings, error) {
+	spec := mapping.TableSpec{Watson: w.Watson || w.Devices, OwnTopics: !w.Devices, Standard: w.Standard, Types: w.Types, Decoders: w.Decoders}
+	table, err := spec.Table()
+	return Settings{Enabled: w.Enabled, Devices: w.Devices, MappedOnly: w.MappedOnly, Topics: w.Topics, Table: table, deleted: w.Deleted}, err
 }
 
 // batchTerms include every change that was made before a batch's last event was read.

@@ -70,7 +70,7 @@ func (st *Stream) dropInfoOfDeleted(ctx context.Context, key deviceKey, u *paylo
 	return err
 }
 
-// EachRetained calls fn with every retained message of a plain or home organisation that belongs to one device: by a decoder,
+// EachRetained calls fn with every retained message on an organisation's own topics that belongs to one device: by a decoder,
 // by a template, or else because the device has published it. inTemplate says that the message is on one of the
 // device's own topics. Metadata messages are passed twice, and those on shared topics for each type. It checks no permission.
 func (s *Service) EachRetained(ctx context.Context, org auth.OrgID, table *mapping.Table, fn func(m *engine.Message, source string, inTemplate bool)) error {

@@ -3,6 +3,7 @@ package mapper
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -34,6 +35,7 @@ type device struct {
 	principal auth.Principal
 	created   time.Time
 	info      records.DeviceInfo
+	speaker   speaker
 
 	// The state that presence has for it, so that most messages need not be reported.
 	steady      atomic.Bool
@@ -51,6 +53,7 @@ type change struct {
 	maker     auth.Principal
 	metadata  string
 	described bool
+	via       bool // its speaker is new
 	state     string
 }
 
@@ -78,6 +81,7 @@ type directory struct {
 	missing     map[deviceKey]bool
 	changed     map[*device]*change
 	credentials map[auth.Principal]string // their metadata
+	barred      *auth.Barred
 }
 
 // begin starts a batch. It forgets anything that a failed batch or a deletion may have made wrong.
@@ -146,7 +150,7 @@ func (dir *directory) load(ctx context.Context, key deviceKey, id string) (*devi
 	if err != nil {
 		return nil, err
 	}
-	d := &device{key: key, principal: stored.Principal(), created: stored.Created, info: stored.Info}
+	d := &device{key: key, principal: stored.Principal(), created: stored.Created, info: stored.Info, speaker: speakerOf(stored)}
 	dir.devices[key] = d
 	return d, nil
 }
@@ -156,6 +160,13 @@ func (dir *directory) register(ctx context.Context, key deviceKey, id string, fr
 	m, from := dir.table.Of(key.typ), fresh.from
 	if m.Register == 0 {
 		return nil, refusal{kind: kindUnknown}, nil
+	}
+	lineages, err := dir.s.Devices.Lineages(ctx, dir.org)
+	if err != nil {
+		return nil, refusal{}, err
+	}
+	if slices.ContainsFunc(dir.table.Sharing(key.typ), func(typ string) bool { return lineages.Of(typ + ":" + id).KeepsOut() }) {
+		return nil, refusal{kind: kindDeleted}, nil
 	}
 	count, err := dir.deviceCount(ctx, key.typ)
 	if err != nil {
@@ -182,6 +193,7 @@ func (dir *directory) register(ctx context.Context, key deviceKey, id string, fr
 	count.devices++
 	who := auth.Principal{Org: dir.org, Kind: records.KindOf(count.class), ID: key.typ + ":" + id}
 	d := &device{key: key, principal: who, created: time.Now()}
+	d.speaker = speakerOf(records.Device{Maker: from})
 	if id != key.name {
 		d.info.Description = safetext.Line(key.name, maxInfo)
 	}
@@ -303,7 +315,7 @@ func (dir *directory) commit(ctx context.Context) error {
 			typ, id := d.principal.TypeAndID()
 			discovered = append(discovered, records.Device{Type: typ, ID: id, Maker: c.maker, Details: records.Details{Info: d.info, Metadata: c.metadata}})
 		}
-		updates = updates || c.described && !c.register || c.state != ""
+		updates = updates || c.described && !c.register || c.state != "" || c.via
 	}
 	if len(discovered) > 0 {
 		if err := dir.s.Devices.RegisterDiscovered(ctx, dir.org, discovered); err != nil {
@@ -319,7 +331,7 @@ func (dir *directory) commit(ctx context.Context) error {
 	return nil
 }
 
-// update stores descriptions and decoders' states. A device that was deleted meanwhile gets neither.
+// update stores descriptions, speakers and decoders' states. A device that was deleted meanwhile gets none.
 func (dir *directory) update(ctx context.Context, tx *store.Tx) error {
 	const saveState = `INSERT INTO decoder_state (org, type, device, name, content) SELECT d.org, d.type, d.id, $4, $5` + records.FromDevice + `
 		ON CONFLICT (org, type, device) DO UPDATE SET name = excluded.name, content = excluded.content`
@@ -329,6 +341,11 @@ func (dir *directory) update(ctx context.Context, tx *store.Tx) error {
 			state := sealed.DecoderState.Arg(c.state, dir.org, typ, id)
 			if err := sealed.Exec(ctx, tx, saveState, dir.org, typ, id, d.key.name, state); err != nil {
 				return errs.While("store a decoder's state", err)
+			}
+		}
+		if c.via {
+			if err := records.SetVia(ctx, tx, dir.org, records.DeviceName{Type: typ, ID: id}, d.speaker.who); err != nil {
+				return err
 			}
 		}
 		if c.described && !c.register {

@@ -155,7 +155,7 @@ func (dir *directory) inherit(ctx context.Context, typ string, d newDevice) (met
 	if len(tags) == 0 || metadata != "" {
 		return metadata, len(tags) > 0, nil
 	}
-	trusted, err := dir.s.Devices.SpeaksForAll(ctx, d.from, dir.table.TemplateFilters(typ))
+	trusted, err := dir.s.Devices.SpeaksForAll(ctx, d.from, dir.table.MappedEventFilters(typ))
 	if err != nil || !trusted {
 		return "", true, err
 	}

@@ -17,13 +17,15 @@ const (
 	kindUser        = "name of a user"
 	kindNoType      = "no condition met"
 	kindTags        = "tags not adopted" // it has a device, which lacks them
-	kindNearMiss    = "topics like "     // followed by a filter
+	kindDeleted     = "deleted device"
+	kindImpostor    = "another client"
+	kindNearMiss    = "topics like " // followed by a filter
 )
 
 // IsUnmapped reports whether a kind of Problem is that of messages without a device, or with one that is not in its place.
 func IsUnmapped(kind string) bool {
 	return kind == kindInvalidID || kind == kindAmbiguousID || kind == kindUnknown || kind == kindLimit || kind == kindUser ||
-		kind == kindNoType || kind == kindTags || strings.HasPrefix(kind, kindNearMiss)
+		kind == kindNoType || kind == kindTags || kind == kindDeleted || kind == kindImpostor || strings.HasPrefix(kind, kindNearMiss)
 }
 
 // A refusal is why a message has no device.
@@ -49,6 +51,11 @@ func (r refusal) explain(typ string, name topic.Name) string {
 	case kindTags:
 		return fmt.Sprintf("%s names a new device, which was registered without its tags. Tags count only from a credential that has no metadata, "+
 			"and that may publish on all topics of the type. Give the device its metadata with keepmq device set %s:ID --set.", where, typ)
+	case kindDeleted:
+		return fmt.Sprintf("%s names a device that was deleted. To record it again, create it: keepmq device create %s:ID.", where, typ)
+	case kindImpostor:
+		return fmt.Sprintf("%s names a device that signs in with its own credential, but another client has published there. "+
+			"If that client is to speak for it from now on, give the device a new token: keepmq device rotate %s:ID.", where, typ)
 	case kindUser:
 		return fmt.Sprintf("%s names a new device with the name of an MQTT user, which the type would confine. "+
 			"It is registered when that user publishes, or with keepmq device create.", where)

@@ -123,5 +123,12 @@ func (st *Stream) mention(ctx context.Context, x Mention) (*device, error) {
 	st.router.message.Arrived = time.UnixMilli(x.Received)
 	m := &engine.Message{Topic: name, From: x.From, Received: x.Received}
 	err = st.apply(ctx, m, x.Device.Type, &payload.Update{Device: x.Device.Name, Presence: x.Presence}, false)
-	return st.directory.devices[deviceKey{x.Device.Type, x.Device.Name}], err
+	d := st.directory.devices[deviceKey{x.Device.Type, x.Device.Name}]
+	if err != nil || d == nil {
+		return nil, err
+	}
+	if impostor, err := st.directory.isImpostor(ctx, d, x.From); err != nil || impostor {
+		return nil, err
+	}
+	return d, nil
 }

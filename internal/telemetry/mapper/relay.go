@@ -119,7 +119,7 @@ func (r *Relay) mentionOf(m *engine.Message) Mention {
 	match, matched := r.stream.table.Match(m.Topic)
 	x := Mention{Device: DeviceRef{match.Type, match.Device}, Topic: m.Topic.String(), From: m.From, Received: m.Received, Presence: payload.Unchanged}
 	switch {
-	case !matched || m.From.Kind == auth.System || m.Replayed:
+	case !matched || match.IsStandard() || m.From.Kind == auth.System || m.Replayed:
 	case len(m.Payload) == 0 && (m.Retain || !r.stream.table.Decodes(match)):
 	case match.Role == mapping.Events:
 		x.Presence = payload.Online

@@ -61,6 +61,10 @@ func newRouter(org auth.OrgID, table *mapping.Table, states map[string]map[strin
 // route returns what a message means, which is valid until the next call. The type in the
 // match is empty if the message belongs to none.
 func (r *router) route(m *engine.Message, replayed bool) (mapping.Match, *payload.Result) {
+	if r.table.IsStandard(m.Topic) { // the credential has named the device, and no decoder of a mapping may claim the message
+		r.result = payload.Result{Updates: r.result.Updates[:0]}
+		return mapping.Match{}, &r.result
+	}
 	match, matched := r.table.Match(m.Topic)
 	r.message = payload.Message{
 		Topic: m.Topic, Payload: m.Payload, From: m.From, Arrived: time.UnixMilli(m.Received),

@@ -87,6 +87,9 @@ func (st *Stream) Begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if st.directory.barred, err = st.s.Devices.Barred(ctx, st.org); err != nil {
+		return err
+	}
 	if st.router != nil {
 		st.router.room.ChannelLimit, st.router.declared = channels, false
 		return nil
@@ -149,10 +152,13 @@ func (st *Stream) Read(ctx context.Context, m *engine.Message, meanings reading.
 	}
 	st.router.meanings = meanings
 	typ, err := st.read(ctx, m, false)
+	if typ == "" && err == nil && st.table.IsStandard(m.Topic) {
+		err = st.directory.noteStandardSender(ctx, m.From)
+	}
 	if typ == "" || err != nil {
 		return nil, false, err
 	}
-	return st.events, !st.table.Of(typ).KeepsTopics(), nil
+	return st.events, !st.table.Of(typ).Adopts(), nil
 }
 
 // ReadReplayed is Read for a message that is marked as replayed, and so has no events. An imported one is
@@ -174,7 +180,7 @@ func (st *Stream) adopts(typ string, m *engine.Message) bool {
 		// An import has brought the devices of its own mappings. Any others had been deleted.
 		return st.adopt[typ] > m.Received
 	}
-	return st.adopt[typ] > 0 || st.table.Of(typ).KeepsTopics()
+	return st.adopt[typ] > 0 || st.table.Of(typ).Adopts()
 }
 
 // read applies a message, and returns the type that it belongs to, or "".
@@ -232,6 +238,10 @@ func (st *Stream) apply(ctx context.Context, m *engine.Message, typ string, u *p
 	}
 	if deleted {
 		return nil // a deleted device's retained message says nothing about its successor
+	}
+	counts, err := st.counts(ctx, d, m, u, replayed)
+	if err != nil || !counts {
+		return err
 	}
 	if err := st.dropInfoOfDeleted(ctx, key, u); err != nil {
 		return err

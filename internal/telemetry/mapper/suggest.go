@@ -37,21 +37,12 @@ func (s *Service) Suggest(ctx context.Context, a iam.Actor, org auth.OrgID) ([]S
 	if err := s.Devices.MayMap(ctx, a, org); err != nil {
 		return nil, err
 	}
-	types := records.TypeMappings{}
-	watson := false
-	err := s.DB.View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
-		o, err := records.ReadOrg(ctx, tx, org)
-		if err != nil {
-			return err
-		}
-		all, err := records.ReadMappings(ctx, tx, org)
-		maps.Copy(types, all[org])
-		watson = o.Profile == records.ProfileIoT2
-		return err
-	})
-	if err != nil || watson {
+	ctx = store.ForOrg(ctx, string(org))
+	spec, err := store.Read(ctx, s.DB, func(tx *store.Tx) (mapping.TableSpec, error) { return records.ReadTableSpec(ctx, tx, org) })
+	if err != nil {
 		return nil, err
 	}
+	types := spec.Types
 	seen := s.seen.of(org)
 	err = s.eachRetained(ctx, org, "#", func(m *engine.Message) {
 		name := m.Topic.String()

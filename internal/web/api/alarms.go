@@ -89,7 +89,7 @@ type AlarmRuleChange struct {
 	Channel    *string  `json:"channel,omitempty" maxLength:"200"`
 	Device     *string  `json:"device,omitempty" maxLength:"200" doc:"Empty: every device with the channel."`
 	Type       *string  `json:"type,omitempty" maxLength:"200"`
-	Group      *string  `json:"group,omitempty" maxLength:"200"`
+	Group      *string  `json:"group,omitempty" maxLength:"200" doc:"Empty: no limit to a group, as device and type need."`
 	Where      *string  `json:"where,omitempty" doc:"Empty: no condition on devices."`
 	Above      *float64 `json:"above,omitempty"`
 	Below      *float64 `json:"below,omitempty"`
@@ -118,7 +118,7 @@ func (c AlarmRuleChange) apply(r *alarm.Rule) {
 	r.Channel = valueOr(c.Channel, r.Channel)
 	r.Severity = alert.Severity(valueOr(c.Severity, string(r.Severity)))
 	if c.Device != nil || c.Type != nil || c.Group != nil {
-		r.Source, r.Type, r.Group = valueOr(c.Device, ""), valueOr(c.Type, ""), valueOr(c.Group, "")
+		r.Source, r.Type, r.Group = valueOr(c.Device, ""), valueOr(c.Type, ""), valueOr(c.Group, r.Group) // a group is a limit: it goes only by name
 	}
 	r.Where = valueOr(c.Where, r.Where)
 	r.Hours = valueOr(c.Hours, r.Hours)

@@ -198,14 +198,17 @@ type Service struct {
 
 // ServiceGives is what a service account is for, and what its API keys may do.
 type ServiceGives struct {
-	Description string `json:"description,omitempty" maxLength:"200"`
-	Role        string `json:"role" minLength:"1" maxLength:"36" doc:"The most that its API keys may do. You cannot grant rights that you lack."`
+	Description *string `json:"description,omitempty" maxLength:"200" doc:"Absent in a change: it stays."`
+	Role        string  `json:"role" minLength:"1" maxLength:"36" doc:"The most that its API keys may do. You cannot grant rights that you lack."`
 	GroupLimit
 }
 
 func service(x records.Service) Service {
-	return Service{ID: x.ID, ServiceGives: ServiceGives{x.Description, x.Role, groupLimit(x.Limited, x.Groups)},
-		Disabled: x.Disabled, Created: utc(x.Created)}
+	gives := ServiceGives{Role: x.Role, GroupLimit: groupLimit(x.Limited, x.Groups)}
+	if x.Description != "" {
+		gives.Description = &x.Description
+	}
+	return Service{ID: x.ID, ServiceGives: gives, Disabled: x.Disabled, Created: utc(x.Created)}
 }
 
 type InService struct {
@@ -224,7 +227,8 @@ func (s *server) putService(ctx context.Context, actor iam.Actor, in *struct {
 	InService
 	Body ServiceGives
 }) (*body[Service], error) {
-	x := records.Service{Org: in.org(), ID: in.Service, Description: in.Body.Description, Role: in.Body.Role}
+	x := records.Service{Org: in.org(), ID: in.Service, Role: in.Body.Role}
+	x.Description, x.KeepsDescription = valueOr(in.Body.Description, ""), in.Body.Description == nil
 	x.Limited, x.Groups, x.KeepsLimit = in.Body.read()
 	x, err := s.registry.Members.PutService(ctx, actor, x)
 	return reply(x, err, service)

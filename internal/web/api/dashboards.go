@@ -146,6 +146,7 @@ type DashboardLink struct {
 	Device  string    `json:"device,omitempty"`
 	Embed   string    `json:"embed,omitempty" doc:"The sites that may show it in a frame, with spaces between them."`
 	Maker   string    `json:"maker"`
+	Within  []string  `json:"within,omitempty" doc:"It shows only devices of these groups, which its maker had."`
 	Created time.Time `json:"created"`
 	Expires time.Time `json:"expires"`
 	Problem string    `json:"problem,omitempty" doc:"Why it does not open, and what helps; absent: it opens."`
@@ -153,7 +154,7 @@ type DashboardLink struct {
 }
 
 func dashboardLinkOf(l dashboard.Link) DashboardLink {
-	return DashboardLink{ID: l.ID, Name: l.Name, Group: l.Group, Device: l.Device, Embed: l.Embed,
+	return DashboardLink{ID: l.ID, Name: l.Name, Group: l.Group, Device: l.Device, Embed: l.Embed, Within: l.Within(),
 		Maker: l.Maker.String(), Created: l.Created, Expires: l.Expires, Problem: l.Problem}
 }
 

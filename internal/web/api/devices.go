@@ -34,6 +34,8 @@ type Device struct {
 	Gateway  string `json:"gateway,omitempty" doc:"The gateway it is attached to, as type:id."`
 	Disabled bool   `json:"disabled"`
 
+	Through string `json:"through,omitempty" doc:"The client that has last published for it, as kind:id, if that was not the device or its gateway."`
+
 	Registers bool `json:"registers,omitempty" doc:"The gateway registers and attaches unknown devices of existing types."`
 	Connected bool `json:"connected,omitempty" doc:"Only in the list of an organisation's devices: it is online. This lags by about two seconds."`
 
@@ -57,8 +59,12 @@ func device(d records.Device) Device {
 	if d.Class == "Gateway" {
 		class = "g"
 	}
+	through := ""
+	if p, ok := d.Through(); ok && p.ID != d.Gateway {
+		through = p.Kind.String() + ":" + p.ID
+	}
 	return Device{
-		Type: d.Type, ID: d.ID, Class: d.Class, Gateway: d.Gateway, Registers: d.Registers, Disabled: d.Disabled, Created: utc(d.Created),
+		Through: through, Type: d.Type, ID: d.ID, Class: d.Class, Gateway: d.Gateway, Registers: d.Registers, Disabled: d.Disabled, Created: utc(d.Created),
 		Info: DeviceInfo(d.Info), Metadata: metadata(d.Metadata), StatedMetadata: d.StatedMetadata,
 		ClientID: class + ":" + string(d.Org) + ":" + d.Type + ":" + d.ID,
 	}

@@ -1,11 +1,13 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/orgs"
+	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/operations/partitioning"
@@ -26,10 +28,14 @@ func (s *server) orgRoutes(r router) {
 type Org struct {
 	ID       string    `json:"id" doc:"Six lower-case letters or digits."`
 	Name     string    `json:"name"`
-	Profile  string    `json:"profile" enum:"iot-2,plain,home" doc:"The topics of the organisation: iot-2 for devices and applications, plain for MQTT users with rules, home for MQTT users with a role and the topics of Hemtjänst."`
+	Profile  string    `json:"profile" enum:"iot-2,plain,home" doc:"The profile that it was created with. It chose only the first settings."`
 	Disabled bool      `json:"disabled"`
-	Home     *Home     `json:"home,omitempty" doc:"Of an organisation with the profile home."`
+	Home     *Home     `json:"home,omitempty" doc:"With hemtjanst."`
 	Created  time.Time `json:"created"`
+
+	Watson    bool `json:"watson" doc:"Watson's conventions: all of iot-2/ is reserved, with monitoring messages and alarms there."`
+	OwnTopics bool `json:"own_topics" doc:"There are topics beside the standard ones. The first MQTT user, mapping or topic rule turns this on."`
+	Hemtjanst bool `json:"hemtjanst" doc:"MQTT users with a role have the topics of Hemtjänst."`
 
 	SecondFactor bool `json:"second_factor" doc:"Its members need a second factor."`
 
@@ -37,7 +43,7 @@ type Org struct {
 	PartitionBy string `json:"partition_by,omitempty" doc:"The topic levels that decide the partition."`
 }
 
-// Home is what an organisation with the profile home chooses.
+// Home is what an organisation with Hemtjänst chooses.
 type Home struct {
 	Anonymous bool `json:"anonymous,omitempty" doc:"Anonymous clients may subscribe but not publish."`
 	Prefix    bool `json:"prefix,omitempty" doc:"Every topic begins with the organisation's id and a slash. It never changes."`
@@ -46,10 +52,11 @@ type Home struct {
 
 func org(o records.Org) Org {
 	x := Org{ID: string(o.ID), Name: o.Name, Profile: o.Profile, Disabled: o.Disabled, Created: utc(o.Created), SecondFactor: o.SecondFactor}
+	x.Watson, x.OwnTopics, x.Hemtjanst = o.Watson, o.OwnTopics, o.Hemtjanst
 	if o.Partitions > 1 {
 		x.Partitions, x.PartitionBy = o.Partitions, o.PartitionBy
 	}
-	if o.Profile == records.ProfileHome {
+	if o.Hemtjanst {
 		h := Home(o.Home)
 		x.Home = &h
 	}
@@ -65,15 +72,24 @@ func (s *server) listOrgs(ctx context.Context, actor iam.Actor, in *struct{ InPa
 type NewOrg struct {
 	ID      string `json:"id,omitempty" pattern:"^[a-z0-9]{6}$" patternDescription:"6 lower-case letters or digits" doc:"Made by the server if absent."`
 	Name    string `json:"name,omitempty" maxLength:"200" doc:"The display name; default: the id."`
-	Profile string `json:"profile,omitempty" enum:"iot-2,plain,home" default:"iot-2"`
-	Home    Home   `json:"home,omitempty" doc:"For the profile home only."`
+	Profile string `json:"profile,omitempty" enum:"iot-2,plain,home" default:"iot-2" doc:"Chooses the settings that are absent: iot-2 for watson, plain for own_topics, home for hemtjanst."`
+	Home    Home   `json:"home,omitempty" doc:"With hemtjanst only."`
+
+	Watson    *bool `json:"watson,omitempty" nullable:"true" doc:"Watson's conventions: all of iot-2/ is reserved, with monitoring messages and alarms there."`
+	OwnTopics *bool `json:"own_topics,omitempty" nullable:"true" doc:"There are topics beside the standard ones. The first MQTT user, mapping or topic rule turns this on."`
+	Hemtjanst *bool `json:"hemtjanst,omitempty" nullable:"true" doc:"MQTT users with a role have the topics of Hemtjänst."`
 
 	Partitions  int    `json:"partitions,omitempty" doc:"Among how many its messages are divided, up to 64. 0 means 1."`
-	PartitionBy string `json:"partition_by,omitempty" maxLength:"256" doc:"For the profile plain: the topic levels that decide, as in site/{key}/#."`
+	PartitionBy string `json:"partition_by,omitempty" maxLength:"256" doc:"With own topics: the topic levels that decide, as in site/{key}/#."`
 }
 
 func (s *server) createOrg(ctx context.Context, actor iam.Actor, in *struct{ Body NewOrg }) (*created[Org], error) {
-	o, err := s.Partitioning.CreateOrg(ctx, actor, records.Org{ID: auth.OrgID(in.Body.ID), Name: in.Body.Name, Profile: in.Body.Profile,
+	topics := orgs.TopicsChange{Watson: in.Body.Watson, OwnTopics: in.Body.OwnTopics, Hemtjanst: in.Body.Hemtjanst}
+	settings := topics.ApplyTo(profile.FirstSettings(cmp.Or(in.Body.Profile, records.ProfileIoT2)))
+	if err := settings.Check(); err != nil {
+		return nil, err
+	}
+	o, err := s.Partitioning.CreateOrg(ctx, actor, records.Org{ID: auth.OrgID(in.Body.ID), Name: in.Body.Name, Profile: in.Body.Profile, TopicSettings: settings,
 		Home: records.HomeOptions(in.Body.Home), Partitions: in.Body.Partitions, PartitionBy: in.Body.PartitionBy})
 	if err != nil {
 		return nil, err
@@ -91,12 +107,16 @@ type OrgChange struct {
 	Name     *string `json:"name,omitempty" minLength:"1" maxLength:"200"`
 	Disabled *bool   `json:"disabled,omitempty" doc:"Disabled: every connection of the organisation is closed at once."`
 
-	Home *HomeChange `json:"home,omitempty" doc:"For the profile home only."`
+	Home *HomeChange `json:"home,omitempty" doc:"With hemtjanst only."`
+
+	Watson    *bool `json:"watson,omitempty" nullable:"true" doc:"Watson's conventions: all of iot-2/ is reserved, with monitoring messages and alarms there."`
+	OwnTopics *bool `json:"own_topics,omitempty" nullable:"true" doc:"There are topics beside the standard ones. The first MQTT user, mapping or topic rule turns this on."`
+	Hemtjanst *bool `json:"hemtjanst,omitempty" nullable:"true" doc:"MQTT users with a role have the topics of Hemtjänst."`
 
 	SecondFactor *bool `json:"second_factor,omitempty" doc:"Members must sign in with a second factor to see the organisation."`
 
 	Partitions  *int    `json:"partitions,omitempty" doc:"More partitions, up to 64. Clients are kept out until get-partitions no longer says changing."`
-	PartitionBy *string `json:"partition_by,omitempty" maxLength:"256" doc:"For the profile plain: the topic levels that decide, as in site/{key}/#."`
+	PartitionBy *string `json:"partition_by,omitempty" maxLength:"256" doc:"With own topics: the topic levels that decide, as in site/{key}/#."`
 }
 
 // HomeChange is a change of what a home chooses; what is absent stays as it is.
@@ -111,7 +131,13 @@ func (s *server) updateOrg(ctx context.Context, actor iam.Actor, in *inOrgBody[O
 		return nil, err
 	}
 	repartition := in.Body.Partitions != nil || in.Body.PartitionBy != nil
+	topics := orgs.TopicsChange{Watson: in.Body.Watson, OwnTopics: in.Body.OwnTopics, Hemtjanst: in.Body.Hemtjanst}
 	err = s.registry.Atomically(ctx, actor, in.org(), func(ctx context.Context) error {
+		if topics != (orgs.TopicsChange{}) {
+			if err := s.registry.Orgs.SetTopics(ctx, actor, o.ID, topics); err != nil {
+				return err
+			}
+		}
 		if repartition {
 			if err := s.Partitioning.Set(ctx, actor, o.ID, in.Body.Partitions, in.Body.PartitionBy); err != nil {
 				return err
@@ -145,6 +171,9 @@ func (s *server) updateOrg(ctx context.Context, actor iam.Actor, in *inOrgBody[O
 	}
 	if in.Body.Disabled != nil {
 		s.Edge.WakeFleets() // they rest while an organisation is disabled, as it is during an import
+	}
+	if topics != (orgs.TopicsChange{}) {
+		s.registry.Devices.FollowTopicSettings(ctx, actor, o.ID)
 	}
 	if repartition {
 		s.Partitioning.Apply(ctx)

@@ -45,7 +45,7 @@ type Recording struct {
 }
 
 func recordingOf(s history.Settings) Recording {
-	return Recording{&s.Enabled, s.Topics, s.Keep.Raw, s.Keep.Minutes, s.Keep.Hours, s.Keep.Days, s.MappedOnly}
+	return Recording{&s.Enabled, s.Topics, s.Keep.Raw, s.Keep.Minutes, s.Keep.Hours, s.Keep.Days, s.MappedOnly && !s.Devices}
 }
 
 func (s *server) updateRecording(ctx context.Context, actor iam.Actor, in *inOrgBody[Recording]) (*body[Recording], error) {

@@ -200,6 +200,6 @@ func (f *fixture) home(t *testing.T) {
 		f.ask(t, f.admin, "PATCH", at+"/users/ann", bad).is(t, 422)
 	}
 	f.ask(t, f.admin, "PATCH", at+"/users/ann", map[string]any{"rules": []any{map[string]any{"action": "publish", "filter": "light/#"}}}).is(t, 200)
-	f.ask(t, f.admin, "POST", at+"/users", map[string]any{"name": "bob"}).is(t, 422)
-	f.ask(t, f.admin, "PATCH", at+"/rules", map[string]any{"rules": []any{}}).is(t, 422)
+	f.ask(t, f.admin, "POST", at+"/users", map[string]any{"name": "bob"}).is(t, 201)
+	f.ask(t, f.admin, "PATCH", at+"/rules", map[string]any{"rules": []any{}}).is(t, 200)
 }

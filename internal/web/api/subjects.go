@@ -13,7 +13,7 @@ type subjectInfo struct{ name, about string }
 var subjects = []subjectInfo{
 	{"API keys", "The credentials of programs, and what each may do."},
 	{"MQTT clients", "Who is connected, and the statistics of an organisation's broker."},
-	{"MQTT users", "The clients of an organisation with the profile plain or home."},
+	{"MQTT users", "Clients with a name, a password and topic rules."},
 	{"administrators", "The people who run the server."},
 	{"automations", "Commands, desired state and reports, on a schedule or an alarm."},
 	{"alarms", "Conditions on readings, and the alarms that they raise."},

@@ -31,8 +31,8 @@ type Team struct {
 
 // TeamGives is what a team is for, and gives its members beside their own rights.
 type TeamGives struct {
-	Description string `json:"description,omitempty" maxLength:"200"`
-	Role        string `json:"role" minLength:"1" maxLength:"36" doc:"You cannot grant rights that you lack."`
+	Description *string `json:"description,omitempty" maxLength:"200" doc:"Absent: it stays."`
+	Role        string  `json:"role" minLength:"1" maxLength:"36" doc:"You cannot grant rights that you lack."`
 	GroupLimit
 	Beyond
 }
@@ -61,7 +61,8 @@ func (s *server) putTeam(ctx context.Context, actor iam.Actor, in *struct {
 	InTeam
 	Body TeamGives
 }) (*body[Team], error) {
-	t := records.Team{Org: in.org(), ID: in.Team, Description: in.Body.Description, Role: in.Body.Role}
+	t := records.Team{Org: in.org(), ID: in.Team, Role: in.Body.Role}
+	t.Description, t.KeepsDescription = valueOr(in.Body.Description, ""), in.Body.Description == nil
 	t.Limited, t.Groups, t.KeepsLimit = in.Body.read()
 	t, err := s.registry.Members.PutTeam(in.Body.allow(ctx), actor, t)
 	return reply(t, err, team)

@@ -15,7 +15,7 @@ func (s *server) typeRoutes(r router) {
 	get(r, "/orgs/{org}/types", "list-types", "List device types", s.listTypes)
 	create(r, "/orgs/{org}/types", "create-type", "Create a device type", s.createType)
 	single(r, "/orgs/{org}/types/{type}", "get-type", "Show a device type", byID[InType](s.registry.Devices.DeviceType, deviceType))
-	update(r, "/orgs/{org}/types/{type}", "update-type", "Change the certificate lifetime or the description of a device type", s.updateType)
+	update(r, "/orgs/{org}/types/{type}", "update-type", "Change the settings of a device type", s.updateType)
 	remove(r, "/orgs/{org}/types/{type}", "delete-type", "Delete a device type that has no devices",
 		doByID[InType](s.registry.Devices.DeleteDeviceType))
 }
@@ -30,11 +30,13 @@ type DeviceType struct {
 	CertificateHours int `json:"certificate_hours,omitempty" doc:"The lifetime of its devices' certificates; none: 24 hours."`
 
 	Mapping *Mapping `json:"mapping,omitempty"`
+
+	OwnTopicsOnly bool `json:"own_topics_only,omitempty" doc:"It has no standard topics, and leaves those below iot-2/ to the topic rules."`
 }
 
 func deviceType(t records.DeviceType) DeviceType {
 	return DeviceType{ID: t.ID, Class: t.Class, Description: t.Description, Created: utc(t.Created), CertificateHours: t.CertificateHours,
-		Mapping: mappingOf(t.Mapping)}
+		Mapping: mappingOf(t.Mapping), OwnTopicsOnly: t.OwnTopicsOnly}
 }
 
 type InType struct {
@@ -57,13 +59,15 @@ type NewDeviceType struct {
 
 	CertificateHours int `json:"certificate_hours,omitempty" minimum:"0" maximum:"2160" doc:"The lifetime of its devices' certificates; 0: 24 hours."`
 
-	Mapping *Mapping `json:"mapping,omitempty" doc:"Its topics, in an organisation with the profile plain or home."`
+	Mapping *Mapping `json:"mapping,omitempty" doc:"Its own topics. Without any, it uses the standard ones below iot-2/."`
+
+	OwnTopicsOnly bool `json:"own_topics_only,omitempty" doc:"It has no standard topics, and leaves those below iot-2/ to the topic rules."`
 }
 
 func (s *server) createType(ctx context.Context, actor iam.Actor, in *inOrgBody[NewDeviceType]) (*created[DeviceType], error) {
 	t, err := s.registry.Devices.CreateDeviceType(ctx, actor, records.DeviceType{
 		Org: in.org(), ID: in.Body.ID, Class: in.Body.Class, Description: in.Body.Description, CertificateHours: in.Body.CertificateHours,
-		Mapping: in.Body.Mapping.value(),
+		Mapping: in.Body.Mapping.value(), OwnTopicsOnly: in.Body.OwnTopicsOnly,
 	})
 	if err != nil {
 		return nil, err
@@ -76,12 +80,19 @@ type TypeChange struct {
 	CertificateHours int `json:"certificate_hours" minimum:"0" maximum:"2160" doc:"The lifetime of new device certificates; 0: 24 hours."`
 
 	Description *string `json:"description,omitempty" maxLength:"1000"`
+
+	OwnTopicsOnly *bool `json:"own_topics_only,omitempty" doc:"It has no standard topics, and leaves those below iot-2/ to the topic rules."`
 }
 
 func (s *server) updateType(ctx context.Context, actor iam.Actor, in *struct {
 	InType
 	Body TypeChange
 }) (*body[DeviceType], error) {
+	if only := in.Body.OwnTopicsOnly; only != nil {
+		if err := s.registry.Devices.SetOwnTopicsOnly(ctx, actor, in.org(), in.Type, *only); err != nil {
+			return nil, err
+		}
+	}
 	t, err := s.registry.Devices.ChangeDeviceType(ctx, actor, in.org(), in.Type, in.Body.CertificateHours, in.Body.Description)
 	return reply(t, err, deviceType)
 }

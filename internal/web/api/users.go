@@ -37,6 +37,8 @@ type User struct {
 	Metadata exactObject `json:"metadata,omitempty" doc:"The devices that it registers inherit this. Not in lists."`
 
 	RequireCertificate bool `json:"require_certificate,omitempty" doc:"It must show a certificate of the organisation's own authority."`
+
+	DefaultRules bool `json:"default_rules,omitempty" doc:"Nobody has chosen its rules. It loses them when a rule of the organisation allows something."`
 }
 
 // Rule allows or denies a user something on the topics that a filter matches.
@@ -56,7 +58,7 @@ func registryRules(rules []Rule) []records.Rule {
 
 func user(u records.User, d *hostnames.Directory) User {
 	return User{Name: u.Name, Username: d.Username(u.Org, u.Name), Disabled: u.Disabled, Created: utc(u.Created), Role: u.Role, Rules: rules(u.Rules), Clients: u.Clients, Imported: u.Imported,
-		RequireCertificate: u.RequireCertificate, Metadata: metadata(u.Metadata)}
+		RequireCertificate: u.RequireCertificate, Metadata: metadata(u.Metadata), DefaultRules: u.DefaultRules}
 }
 
 func rules(of []records.Rule) []Rule {

@@ -54,6 +54,7 @@ var releasedZeros = []string{
 	// The server keeps their zero, and a Go program sends it with client.WithFields, or as known_only.
 	"AlarmRule.above", "AlarmRule.below", "AlarmRule.rate",
 	"Place.accuracy", "Place.elevation", "ServiceGives.limited", "TeamGives.limited",
+	"ServiceGives.description", "TeamGives.description",
 	"Mapping.register", "NewInvitation.by_mail", "RouteSample.payload", "list-ending-certificates?expires_within",
 	"RouteChange.batch_size", "RouteChange.ca", "RouteChange.certificate", "RouteChange.delivery", "RouteChange.extensions",
 	"RouteChange.fields", "RouteChange.from", "RouteChange.key", "RouteChange.layout", "RouteChange.password",

@@ -99,13 +99,11 @@ func (s *server) changeAuthorities(w http.ResponseWriter, r *http.Request, actor
 func (p authoritiesPage) Settings(x authorities.ClientAuthority) []input {
 	form := []input{{Name: "identity", Label: "Where certificates name their holder", Choices: identities, Value: string(x.Identity),
 		Hint: "A change disconnects its clients."}}
-	if p.Org.Profile == records.ProfilePlain {
-		users := input{Name: "users", Label: "Unknown names", Choices: []choice{{"", "do not become MQTT users"}, {"yes", "become MQTT users"}}}
-		if x.RegisterUsers {
-			users.Value = "yes"
-		}
-		form = append(form, users)
+	users := input{Name: "users", Label: "Unknown names", Choices: []choice{{"", "do not become MQTT users"}, {"yes", "become MQTT users"}}}
+	if x.RegisterUsers {
+		users.Value = "yes"
 	}
+	form = append(form, users)
 	return append(form,
 		input{Name: "types", Label: "Register devices of the types", Value: strings.Join(x.Types, " "), Max: 40_000, Optional: true},
 		input{Name: "most", Label: "Register up to", Type: "whole", Value: strconv.FormatInt(x.Most, 10), Max: 7},

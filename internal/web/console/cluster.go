@@ -10,7 +10,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/cluster/health"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/operations/partitioning"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -58,14 +57,14 @@ func (s *server) showPartitions(w http.ResponseWriter, r *http.Request, actor ia
 	}
 	count, key := partitionInputs()
 	count.Value, count.Optional = strconv.Itoa(f.Org.Partitions), false
-	key.Value, key.Optional = f.Org.PartitionBy, false
+	key.Value, key.Optional = f.Org.PartitionBy, f.Org.Watson
 	if p.State.Groups > 0 {
 		count.Hint += fmt.Sprintf(" Choose a multiple of %d.", p.State.Groups)
 	}
-	switch f.Org.Profile {
-	case records.ProfileIoT2:
+	switch {
+	case !f.Org.OwnTopics:
 		p.Form = refill(r, count)
-	case records.ProfilePlain:
+	case !f.Org.Hemtjanst:
 		p.Form = refill(r, count, key)
 	}
 	return s.render(w, r, p.status(), "partitions.html", p)

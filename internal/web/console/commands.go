@@ -337,7 +337,11 @@ func (s *server) liveRecipient(w http.ResponseWriter, r *http.Request, actor iam
 	var answer recipient
 	name := r.PostFormValue("topic")
 	typ, id, ok := profile.DeviceIn(name)
-	if ok && org.Profile == records.ProfileIoT2 && strings.HasPrefix(name, "iot-2/type/"+typ+"/id/"+id+"/cmd/") {
+	topics, err := s.registry.Access.Topics(r.Context(), org.ID)
+	if err != nil {
+		return err
+	}
+	if ok && topics.UsesStandard(typ) && strings.HasPrefix(name, "iot-2/type/"+typ+"/id/"+id+"/cmd/") {
 		answer, err = s.recipientOf(r.Context(), actor, records.Device{Org: org.ID, Type: typ, ID: id}, r.PostFormValue("qos") != "0")
 		if err != nil {
 			return err

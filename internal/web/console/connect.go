@@ -55,18 +55,19 @@ func (s *server) connect(w http.ResponseWriter, r *http.Request, actor iam.Actor
 			return unusual // a link cannot make up such a name
 		}
 	}
-	if p.Org.Profile == records.ProfileIoT2 {
-		typ, id := q.Get("type"), q.Get("id")
-		if id == "" && p.May("device:read") {
-			if p.Rows, _, err = s.registry.Devices.Devices(r.Context(), actor, p.Org.ID, devices.DeviceFilter{}, iam.Page{Limit: 1}); err != nil {
-				return err
-			}
-			if len(p.Rows) > 0 {
-				typ, id = p.Rows[0].Type, p.Rows[0].ID
-			}
+	typ, id := q.Get("type"), q.Get("id")
+	showsDevice := q.Get("user") == "" && p.Org.Watson
+	if showsDevice && id == "" && p.May("device:read") {
+		if p.Rows, _, err = s.registry.Devices.Devices(r.Context(), actor, p.Org.ID, devices.DeviceFilter{}, iam.Page{Limit: 1}); err != nil {
+			return err
 		}
+		if len(p.Rows) > 0 {
+			typ, id = p.Rows[0].Type, p.Rows[0].ID
+		}
+	}
+	if showsDevice && id == "" || id != "" && p.topics.UsesStandard(typ) {
 		c = c.device(cmp.Or(typ, "TYPE"), cmp.Or(id, "DEVICE"))
-	} else if typ, id := q.Get("type"), q.Get("id"); typ != "" && id != "" {
+	} else if typ != "" && id != "" {
 		topics := p.topicsOf(records.Device{Type: typ, ID: id})
 		c = c.mappedDevice(typ, id, s.username(r.Context(), p.Org.ID, typ+":"+id), topics)
 	} else {
@@ -84,7 +85,7 @@ func (s *server) connect(w http.ResponseWriter, r *http.Request, actor iam.Actor
 // those of the device with its name, or else those of the first type with a mapping.
 func (s *server) mappedTopicsOfUser(ctx context.Context, actor iam.Actor, f frame, name string) []deviceTopic {
 	types := f.topics.Mapped()
-	if f.Org.Profile != records.ProfilePlain || len(types) == 0 {
+	if f.Org.Hemtjanst || len(types) == 0 {
 		return nil
 	}
 	for _, typ := range types {

@@ -155,7 +155,7 @@ func TestTypeHasOnePage(t *testing.T) {
 			t.Errorf("%s has the tabs %v, and is at %v %v", words, others, section, here)
 		}
 	}
-	if len(tabs) != 6 {
+	if len(tabs) != 7 {
 		t.Errorf("the tabs are %v", tabs)
 	}
 	f.do(t, "GET", "/devices/types/one?type=none").is(t, http.StatusNotFound)

@@ -14,6 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/enrolment"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 )
 
 // deviceChanges are what can be done with a device on its page. Each returns which part of
@@ -105,24 +106,37 @@ func (p devicePage) Changes() (all []confirm) {
 			all = append(all, c)
 		}
 	}
+	disable := "Its connection ends at once, and it cannot reconnect. It keeps its token and its certificates for when you enable it again."
+	lock := "Its connection ends at once, and it cannot reconnect until the lock ends."
+	rotate, remove := "The new token is shown once. Connections that use the old one close when it expires.", ""
+	if user, isOwn := p.Device.OwnUser(); isOwn {
+		rotate += " It is also the new password of the MQTT user " + user.ID + "."
+		remove = "Its MQTT user " + user.ID + " is disabled. "
+	} else if client := p.SharedClient(); client != "" {
+		stays := " It signs in through " + client + ", which stays connected."
+		disable = "Its messages are refused, and it gets no commands, until you enable it again." + stays
+		lock = "Its messages are refused, and it gets no commands, until the lock ends." + stays
+		rotate += " It signs in through " + client + ", whose credential does not change."
+		remove = "It is not registered again unless you create it." + stays + " "
+	}
 	if p.Device.Disabled {
 		add("device:write", confirm{Ask: "Enable", Text: "It can connect again with its existing token and certificates.", Do: "Enable it", Action: "enable"})
 	} else {
-		add("device:write", confirm{Ask: "Disable", Text: "Its connection ends at once, and it cannot reconnect. It keeps its token and its certificates for when you enable it again.", Do: "Disable it", Action: "disable"})
+		add("device:write", confirm{Ask: "Disable", Text: disable, Do: "Disable it", Action: "disable"})
 	}
 	if p.Lock != nil {
 		add("lock:write", confirm{Ask: "Unlock", Text: "It can connect again.", Do: "Unlock it", Action: "unlock"})
 	} else {
-		add("lock:write", confirm{Ask: "Lock out", Text: "Its connection ends at once, and it cannot reconnect until the lock ends.", Do: "Lock it out", Action: "lock",
+		add("lock:write", confirm{Ask: "Lock out", Text: lock, Do: "Lock it out", Action: "lock",
 			Inputs: []input{{Name: "reason", Label: "Reason", Hint: "Shown to the device.", Max: 200}, {Name: "hours", Label: "For", Value: "24", Choices: lockTimes}}})
 	}
 	if p.StatedMetadata != "" {
 		add("device:write", confirm{Ask: "Adopt metadata", Do: "Adopt it", Action: "adopt", Fields: [][2]string{{"metadata", cmp.Or(p.Metadata, "{}")}},
 			Text: "The metadata that the device has reported replaces yours. That can move it to other groups, and change who sees it."})
 	}
-	add("device:credential", confirm{Ask: "New token", Text: "The new token is shown once. Connections that use the old one close when it expires.", Do: "Create a new token", Action: "rotate",
+	add("device:credential", confirm{Ask: "New token", Text: rotate, Do: "Create a new token", Action: "rotate",
 		Inputs: []input{overlapInput}})
-	add("device:write", confirm{Ask: "Delete", Text: "This deletes it with its token, its certificates and its details. " + deletionWarning,
+	add("device:write", confirm{Ask: "Delete", Text: "This deletes it with its token, its certificates and its details. " + remove + deletionWarning,
 		Do: "Delete " + p.Device.ID, Action: "delete"})
 	if p.May("device:write") && p.MayForAll("org:write") {
 		all = append(all, confirm{Ask: "Erase with its data",
@@ -130,6 +144,18 @@ func (p devicePage) Changes() (all []confirm) {
 			Do:   "Erase " + p.Device.ID, Action: "/devices/erase", Fields: [][2]string{of[0], {"device", p.Device.Principal().ID}}})
 	}
 	return all
+}
+
+// SharedClient names the client that speaks for the device and for others, or returns "". Customers are not told its name.
+func (p devicePage) SharedClient() string {
+	client, hasOne := p.Device.Through()
+	if _, isOwn := p.Device.OwnUser(); isOwn || !hasOne {
+		return ""
+	}
+	if client.Kind != auth.Gateway && !p.MayForAll("device:read") {
+		return "a shared client"
+	}
+	return records.DescribeClient(client)
 }
 
 // hours reads one of lockTimes.

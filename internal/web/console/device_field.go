@@ -199,7 +199,7 @@ func cutWord(item, word string) (rest string, found bool) {
 }
 
 func (d deviceFinder) leavesToHistory(f deviceField) bool {
-	return f.Topics && d.org.Profile != records.ProfileIoT2
+	return f.Topics && d.org.OwnTopics
 }
 
 // read is the parser of all device fields.

@@ -17,7 +17,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/textfile"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/device/csvimport"
-	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
@@ -173,10 +172,7 @@ func (s *server) tokenFile(r *http.Request, org records.Org, plan *csvimport.Pla
 		if row.NewToken.Reveal() == "" {
 			continue
 		}
-		client, user := presence.ClientOf(row.Record), "use-token-auth"
-		if org.Profile != records.ProfileIoT2 {
-			client, user = row.Record.ID, s.username(r.Context(), org.ID, row.Record.Principal().ID)
-		}
+		client, user := s.signInOf(r.Context(), row.Record)
 		line := []string{row.Record.Type, row.Record.ID, client, user, row.NewToken.Reveal()}
 		for i, cell := range line {
 			line[i] = csvcell.Escape(cell)

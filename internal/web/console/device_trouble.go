@@ -42,11 +42,15 @@ func isRecentTopic(x refusal.Refusal) bool {
 func (s *server) diagnose(ctx context.Context, actor iam.Actor, p devicePage) (*trouble, error) {
 	match := func(x refusal.Refusal) bool { return isConnect(x) || isRecentTopic(x) }
 	var otherwise *trouble
+	keptOut := "It cannot connect"
+	if p.SharedClient() != "" {
+		keptOut = "Its messages are refused, and it gets no commands,"
+	}
 	switch {
 	case p.State == inventory.Disabled:
-		return &trouble{Level: "off", Icon: "ban", Title: "Disabled", Remedy: "It cannot connect until it is enabled again."}, nil
+		return &trouble{Level: "off", Icon: "ban", Title: "Disabled", Remedy: keptOut + " until it is enabled again."}, nil
 	case p.Lock != nil:
-		const remedy = "It cannot connect until the lock ends or is lifted."
+		remedy := keptOut + " until the lock ends or is lifted."
 		return &trouble{Level: "bad", Icon: "lock", Title: "Locked out: " + p.Lock.Reason, Remedy: remedy}, nil
 	case !p.Shows("device:credential"):
 		return p.plainTrouble(), nil
@@ -124,7 +128,7 @@ func (p devicePage) offline() *trouble {
 
 // Connects reports whether the page Connect has instructions for this device.
 func (p devicePage) Connects() bool {
-	return p.Class == records.ClassDevice && p.Gateway == "" && p.Org.Profile == records.ProfileIoT2 && p.Offers("/connect")
+	return p.Class == records.ClassDevice && p.Gateway == "" && p.UsesStandard(p.Type) && p.Offers("/connect")
 }
 
 func (p devicePage) connectLink() []tab {

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/iam/verify"
 )
 
 const (
@@ -94,13 +95,10 @@ func (s *server) makeDevice(w http.ResponseWriter, r *http.Request, actor iam.Ac
 		return showRefusal(w, r, actor, err, s.showNewDevice, p)
 	}
 	p.Device = made
-	client, user := presence.ClientOf(made), "use-token-auth"
-	if org.Profile != records.ProfileIoT2 {
-		client, user = made.ID, s.username(r.Context(), org.ID, made.Principal().ID)
-	}
+	client, user := s.signInOf(r.Context(), made)
 	p.Made = []shown{{"Client identifier", client}, {"User name", user}, {"Token, as the password: it is shown only once", token.Reveal()}}
-	if org.Profile == records.ProfileIoT2 && made.Class == records.ClassDevice && made.Gateway == "" {
-		ready := &startPage{frame: frame{Org: org}, Type: made.Type, ID: made.ID}
+	if user == verify.UserDeviceToken && made.Class == records.ClassDevice && made.Gateway == "" {
+		ready := &startPage{frame: frame{Org: org}, Type: made.Type, ID: made.ID, ofDevice: true}
 		if s.addInstructions(r, actor, ready, token) == nil { // the token must be shown even without them
 			p.Ready = ready
 		}
@@ -150,11 +148,23 @@ func (s *server) showNewDevice(w http.ResponseWriter, r *http.Request, actor iam
 		{Name: "history", Label: "If a deleted device had this name", Value: r.PostFormValue("history"),
 			Choices: []choice{{"fresh", "Start without its history"}, {"keep", "Take over its history and alarms"}}},
 	}
-	if p.Org.Profile == records.ProfileIoT2 {
+	if !p.Org.OwnTopics {
 		p.Form[0].Type = "id"
 	}
 	return s.render(w, r, p.status(), "new_device.html", p)
 }
+
+// signInOf returns the client identifier and the user name that suit a device's topics.
+func (s *server) signInOf(ctx context.Context, d records.Device) (client, user string) {
+	topics, err := s.registry.Access.Topics(ctx, d.Org)
+	if err != nil || topics.UsesStandard(d.Type) { // this form works for every device
+		return presence.ClientOf(d), verify.UserDeviceToken
+	}
+	return d.ID, s.username(ctx, d.Org, d.Principal().ID)
+}
+
+// UsesStandard reports whether the devices of a type use the standard topics.
+func (f frame) UsesStandard(typ string) bool { return f.topics.UsesStandard(typ) }
 
 // A typesPage shows the device types, and makes them.
 type typesPage struct {

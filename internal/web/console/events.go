@@ -108,12 +108,12 @@ func (s *server) events(w http.ResponseWriter, r *http.Request, actor iam.Actor)
 // usualFilter returns what the messages of devices come on in an organisation.
 func usualFilter(org records.Org) string {
 	switch {
-	case org.Profile == records.ProfilePlain:
-		return "#"
-	case org.Profile == records.ProfileHome && org.Home.Prefix:
+	case org.Hemtjanst && org.Home.Prefix && !org.Watson:
 		return string(org.ID) + "/current/#"
-	case org.Profile == records.ProfileHome:
+	case org.Hemtjanst && !org.Watson:
 		return "current/#"
+	case org.OwnTopics:
+		return "#"
 	}
 	return "iot-2/type/+/id/+/evt/+/fmt/+"
 }

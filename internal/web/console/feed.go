@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/iam/access"
-	"github.com/keepmq/keepmq/internal/iam/profile"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
+	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/telemetry/mapper"
 )
@@ -60,17 +60,17 @@ func (f *feed) Deliver(m *engine.Message, _ engine.Delivery) {
 	default:
 		s.payload = append([]byte(nil), m.Payload...)
 	}
-	topic := m.Topic.String()
+	name := m.Topic.String()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.admits(topic) {
+	if !f.admits(name) {
 		return
 	}
-	if _, ok := f.pending[topic]; !ok && len(f.pending) >= maxPending {
+	if _, ok := f.pending[name]; !ok && len(f.pending) >= maxPending {
 		f.skipped++
 		return
 	}
-	f.pending[topic] = s
+	f.pending[name] = s
 }
 
 // limit restricts the feed to the messages of devices, and drops those of others that wait.
@@ -78,19 +78,26 @@ func (f *feed) limit(devices access.DeviceSet) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.devices = &devices
-	maps.DeleteFunc(f.pending, func(topic string, _ sample) bool { return !f.admits(topic) })
+	maps.DeleteFunc(f.pending, func(name string, _ sample) bool { return !f.admits(name) })
 }
 
-// admits reports whether the browser may have a message on topic. f.mu must be held.
-func (f *feed) admits(topic string) bool {
-	if f.viewer != nil {
-		return f.admitsMapped(topic)
+// admits reports whether the browser may have a message on a topic. f.mu must be held.
+func (f *feed) admits(text string) bool {
+	name, err := topic.ParseName(text)
+	if err != nil {
+		return false
 	}
-	if f.devices == nil {
-		return true
+	source := anyTopic
+	if f.topics.IsStandard(name) {
+		event, isEvent := f.topics.Event(name)
+		if !isEvent {
+			return false
+		}
+		source = event.Type + ":" + event.Device
+	} else if f.viewer != nil {
+		return f.admitsMapped(name)
 	}
-	typ, id, _ := profile.DeviceIn(topic)
-	return f.devices.Has(typ + ":" + id)
+	return (f.only == "" || f.only == source) && (f.devices == nil || f.devices.Has(source))
 }
 
 // take returns what waits, oldest first, and how many messages were passed over.

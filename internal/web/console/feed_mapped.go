@@ -54,13 +54,9 @@ func (f *feed) allows(source string) bool {
 	return f.devices != nil && f.devices.Has(source)
 }
 
-// admitsMapped is admits in an organisation with mappings. It also admits messages whose device is known only
+// admitsMapped is admits for the own topics of an organisation with mappings. It also admits messages whose device is known only
 // after decoding; the method readings decides about those. f.mu must be held.
-func (f *feed) admitsMapped(text string) bool {
-	name, err := topic.ParseName(text)
-	if err != nil {
-		return false
-	}
+func (f *feed) admitsMapped(name topic.Name) bool {
 	match, matched := f.topics.Match(name)
 	if !matched {
 		return f.allows(anyTopic) || f.topics.Discovers()
@@ -82,6 +78,12 @@ func (f *feed) readings(waiting map[string]sample) []reading {
 		s := waiting[text]
 		name, err := topic.ParseName(text)
 		if err != nil {
+			continue
+		}
+		if f.topics.IsStandard(name) {
+			one := map[string]sample{text: s}
+			f.decode(one)
+			out = append(out, readings(one)...)
 			continue
 		}
 		if r, failed := f.undecoded(name, s); failed {

@@ -25,7 +25,7 @@ func TestCreateOnThePage(t *testing.T) {
 		{"/providers", "name=corp&issuer=https://localhost:1&client=keepmq&secret=hunter2&roles=cn%3Dops+%3D+member%0D%0A",
 			"roles", "no-role", "as GROUP=ROLE", "cn=ops", "do=delete&provider=corp"},
 		{"/limits", "limit=org.connections&value=7654", "value", "5.000", "connections:", "7,654", "limit=org.connections"},
-		{"/organisations/new", "name=Workshop&profile=plain", "profile", "", "", "Workshop", ""},
+		{"/organisations/new", "name=Workshop", "partitions", "many", "", "Workshop", ""},
 	} {
 		t.Run(tt.path[1:], func(t *testing.T) {
 			f := start(t)

@@ -7,7 +7,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/credentials"
-	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/users"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/auth/jwt"
@@ -44,12 +43,12 @@ func (s *server) issuers(w http.ResponseWriter, r *http.Request, actor iam.Actor
 			p.Editing, inForm = i.Name, i
 		}
 	}
-	p.Form = refill(r, issuerForm(inForm, p.Org.Profile)...)
+	p.Form = refill(r, issuerForm(inForm)...)
 	return s.render(w, r, p.status(), "issuers.html", p)
 }
 
 // issuerForm returns the form that changes i, or creates an issuer if i has no name.
-func issuerForm(i credentials.Issuer, profile string) []input {
+func issuerForm(i credentials.Issuer) []input {
 	source, clients := "fixed", "registered"
 	switch {
 	case i.Discover:
@@ -79,9 +78,6 @@ func issuerForm(i credentials.Issuer, profile string) []input {
 		input{Name: "client_id_claim", Label: "Claim that must equal the client id", Value: i.ClientIDClaim, Max: 100, Optional: true},
 	)
 	form = foldNamed(form, "url", "jwks", "ca", "claim", "client_id_claim")
-	if profile != records.ProfilePlain {
-		return form
-	}
 	const claimsHint = "One per line, such as acl.pub. A client gets only the topics that its token lists there."
 	return append(form,
 		input{Name: "clients", Label: "Clients", Value: clients, Choices: []choice{

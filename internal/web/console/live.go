@@ -29,7 +29,7 @@ func (s *server) live(w http.ResponseWriter, r *http.Request, actor iam.Actor, f
 	p.Filter = usualFilter(p.Org)
 	p.Publishes = p.May("event:publish") || p.May("command:publish")
 	p.Topic = "test/hello"
-	if p.Org.Profile == records.ProfileIoT2 {
+	if !p.Org.OwnTopics {
 		p.Topic = "iot-2/type/TYPE/id/DEVICE/cmd/hello/fmt/json"
 	}
 	return s.render(w, r, http.StatusOK, "live.html", p)

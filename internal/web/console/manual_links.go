@@ -35,8 +35,8 @@ var manualSections = map[string]string{
 	"/edge":                   "guides/edge.md",
 	"/edge/fleets":            "guides/edge-fleets.md",
 	"/tunnels":                "guides/edge.md#remote-access",
-	"/users":                  "guides/organisations.md#your-own-topics-plain",
-	"/users/rules":            "guides/organisations.md#your-own-topics-plain",
+	"/users":                  "guides/organisations.md#mqtt-users-and-topic-rules",
+	"/users/rules":            "guides/organisations.md#mqtt-users-and-topic-rules",
 	"/artifacts":              "guides/artifacts.md",
 	"/connect":                "guides/devices.md#connect-a-device",
 

@@ -92,7 +92,7 @@ func (s *server) deviceRights(r *http.Request, actor iam.Actor, p *devicePage) (
 		name := "iot-2/type/" + p.Device.Type + "/id/" + p.Device.ID
 		usual[0].Topic, usual[1].Topic = name+"/evt/status/fmt/json", name+"/cmd/+/fmt/+"
 	}
-	if p.Org.Profile != records.ProfileIoT2 {
+	if !p.UsesStandard(p.Device.Type) {
 		usual = p.usualMapped()
 	}
 	for _, x := range usual {

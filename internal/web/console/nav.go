@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
 // A navRow is one page of an organisation, for whoever has the permission.
@@ -26,7 +25,7 @@ const (
 
 // offers reports whether the person can open the page of a row, and has a use for it.
 func (f frame) offers(row navRow) bool {
-	if slices.Contains(lacks[f.Org.Profile], row.Path) || !f.suits(row.Path) {
+	if !f.suits(row.Path) {
 		return false
 	}
 	if row.Path == laggingPath && !f.may.Has(rbac.EventReceive) {
@@ -35,9 +34,8 @@ func (f frame) offers(row navRow) bool {
 	if row.Path == "/automations" {
 		return f.may.Has(rbac.CommandPublish) || f.may.Has(rbac.EventReceive)
 	}
-	// Free topics belong to no group, though the readings of mapped devices do.
-	ofDevices := strings.HasPrefix(row.Path, "/dashboards") && f.topics.HasDevices()
-	freeTopics := row.Needs == rbac.EventReceive && f.Org.Profile != records.ProfileIoT2 && !ofDevices
+	// Topics without a device belong to no group.
+	freeTopics := row.Needs == rbac.EventReceive && !f.topics.HasDevices()
 	if row.Scope == wholeOrg || freeTopics {
 		return f.mayForAll.Has(row.Needs)
 	}
@@ -57,15 +55,8 @@ func (f frame) Offers(path string) bool {
 	return false
 }
 
-// lacks lists the pages that a profile has no use for.
-var lacks = map[string][]string{
-	records.ProfileIoT2:  {"/users", "/users/rules", "/login-service"},
-	records.ProfilePlain: {"/edge", "/edge/fleets", "/tunnels"},
-	records.ProfileHome:  {"/edge", "/edge/fleets", "/tunnels", "/users/rules", "/login-service"},
-}
-
 // navigation groups an organisation's pages by subject. The sidebar shows the subjects;
-// the pages of the current one are tabs above the content. Both depend only on the person's role and the organisation's profile.
+// the pages of the current one are tabs above the content. Both depend only on the person's role and what the organisation has.
 var navigation = []struct {
 	Words string
 	Icon  string

@@ -8,11 +8,6 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 )
 
-const profileHint = "It cannot be changed later. " +
-	"In a new fleet, each device gets fixed topics, history and dashboards at once. " +
-	"Your own topics are for clients that exist, as when you come from Mosquitto. " +
-	"A smart home has the topics and roles of Hemtjänst."
-
 // A newOrgPage lets an administrator create an organisation.
 type newOrgPage struct {
 	frame
@@ -29,20 +24,12 @@ func (s *server) newOrg(w http.ResponseWriter, r *http.Request, actor iam.Actor,
 		return errs.E(errs.Denied, "Only a server administrator can create organisations.")
 	}
 	count, key := partitionInputs()
-	p.Form = refill(r,
-		input{Name: "name", Label: "Name", Max: 100},
-		input{Name: "profile", Label: "Profile", Hint: profileHint, Choices: []choice{
-			{records.ProfileIoT2, "A new fleet (iot-2)"},
-			{records.ProfilePlain, "Your own topics (plain)"},
-			{records.ProfileHome, "A smart home (home)"},
-		}},
-		count, key,
-	)
+	p.Form = refill(r, input{Name: "name", Label: "Name", Max: 100}, count, key)
 	return s.render(w, r, p.status(), "new_org.html", p)
 }
 
 func (s *server) createOrg(w http.ResponseWriter, r *http.Request, actor iam.Actor) error {
-	org := records.Org{Name: posted(r, "name"), Profile: posted(r, "profile")}
+	org := records.Org{Name: posted(r, "name")}
 	if org.Name == "" {
 		return s.newOrg(w, r, actor, said{Wrong: "the name must have 1 to 100 characters"})
 	}
@@ -51,6 +38,9 @@ func (s *server) createOrg(w http.ResponseWriter, r *http.Request, actor iam.Act
 		return showRefusal(w, r, actor, err, s.newOrg, said{})
 	}
 	org.Partitions, org.PartitionBy = partitions, posted(r, "partition_by")
+	if org.PartitionBy != "" {
+		org.TopicSettings = records.TopicSettings{Watson: true, OwnTopics: true}
+	}
 	org, err = s.Partitioning.CreateOrg(r.Context(), actor, org)
 	if err != nil {
 		return showRefusal(w, r, actor, err, s.newOrg, said{})

@@ -60,7 +60,7 @@ func (f frame) TypeHead(typ string) typeHead {
 	}
 	add("Overview", typePath, true)
 	add("Labels and units", typeChannelsPath, true)
-	add("Topics", "/devices/types/topics", f.Org.Profile != records.ProfileIoT2)
+	add("Topics", "/devices/types/topics", true)
 	add("Decoder", decoderPath, true)
 	add("Schema", schemaPath, true)
 	add("Commands", typeCommandsPath, true)

@@ -306,8 +306,10 @@ func (s *server) deviceStep(ctx context.Context, p *overviewPage) (step setupSte
 		isExample := registry.IsFirstDevice(missing[0].Name())
 		step.Done = !isExample || !missing[0].LastSeen.IsZero()
 	}
-	if !step.Done && p.Org.Profile != records.ProfileIoT2 {
-		step.Address = pageOf("/users/new", p.Org.ID)
+	if !step.Done && p.Org.OwnTopics {
+		if !p.Org.Watson {
+			step.Address = pageOf("/users/new", p.Org.ID)
+		}
 		step.Done, err = s.InUse(ctx, p.Org.ID, "MQTT user")
 	}
 	return step, err

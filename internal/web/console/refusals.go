@@ -161,7 +161,8 @@ func (f frame) connectRemedy(x refusal.Refusal) (string, tab) {
 }
 
 func (f frame) topicRemedy(x refusal.Refusal, who auth.Principal) (string, tab) {
-	watsonDevice := f.Org.Profile == records.ProfileIoT2 && who.Kind == auth.Device
+	typ, _ := who.TypeAndID()
+	watsonDevice := who.Kind == auth.Device && f.topics.UsesStandard(typ)
 	switch {
 	case x.Schema != "":
 		return "Correct what it sends, or the schema of its type.", tab{Words: "Types", Address: "/devices/types"}
@@ -170,7 +171,8 @@ func (f frame) topicRemedy(x refusal.Refusal, who auth.Principal) (string, tab) 
 	case x.Topic == "":
 		return "", tab{}
 	case watsonDevice && x.Action == "publish" && !strings.HasPrefix(x.Topic, "iot-2/evt/"):
-		return "A device sends its readings to iot-2/evt/status/fmt/json. For topics of your own, use an organisation with that profile.", tab{}
+		return "A device sends its readings to iot-2/evt/status/fmt/json. For other topics, give its type a mapping.",
+			tab{Words: "The topics of its type", Address: typeTopicsPage}
 	case watsonDevice && x.Action != "publish":
 		return "A device gets its commands from iot-2/cmd/+/fmt/+.", tab{}
 	case watsonDevice:

@@ -10,7 +10,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 )
 
@@ -45,7 +44,7 @@ func newRetainedRow(f frame, info engine.RetainedInfo) retainedRow {
 
 // MayDeleteRetained reports whether to offer deleting retained messages.
 func (f frame) MayDeleteRetained() bool {
-	return f.Org.Profile != records.ProfileIoT2 && f.mayForAll.Covers(rbac.Of(rbac.EventPublish, rbac.CommandPublish))
+	return f.Org.OwnTopics && f.mayForAll.Covers(rbac.Of(rbac.EventPublish, rbac.CommandPublish))
 }
 
 func (s *server) retained(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) error {

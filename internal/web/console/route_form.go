@@ -10,7 +10,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/secret"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/integration/route"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 )
@@ -71,7 +70,7 @@ type routeForm struct {
 func newRouteForm(r *http.Request, page frame, spec route.Spec) (f routeForm) {
 	f.Kind = kindOfRoute(r, spec)
 	topic := "topic:alerts/all"
-	if page.Org.Profile == records.ProfileIoT2 {
+	if !page.Org.OwnTopics {
 		topic = "topic:iot-2/type/siren/id/hall/cmd/sound/fmt/json"
 	}
 	f.From = input{Name: "from", Label: "Topic filter", Value: spec.From, Max: 2000, Example: page.exampleFilter()}
@@ -102,9 +101,9 @@ func newRouteForm(r *http.Request, page frame, spec route.Spec) (f routeForm) {
 	return f
 }
 
-// exampleFilter returns a topic filter that the organisation's profile allows.
+// exampleFilter returns a topic filter that the organisation has.
 func (f frame) exampleFilter() string {
-	if f.Org.Profile == records.ProfileIoT2 {
+	if !f.Org.OwnTopics {
 		return "iot-2/type/+/id/+/evt/+/fmt/+"
 	}
 	return "site/#"
@@ -113,7 +112,7 @@ func (f frame) exampleFilter() string {
 // routeSources returns the choice of what a new route takes.
 func routeSources(r *http.Request, page frame) *input {
 	in := &input{Name: "source", Label: "Send", Value: posted(r, "source")}
-	if len(page.topics.EventFilters("+")) == 1 {
+	if len(page.topics.UsualEventFilters("+")) == 1 {
 		in.Choices = append(in.Choices, choice{"events", "The events of all devices"})
 	}
 	if page.topics.HasDevices() {
@@ -139,7 +138,7 @@ func (s *server) postedSource(r *http.Request, actor iam.Actor, page frame) (fro
 		source, typ = "type", chosen.Type
 	}
 	from = "#" // a route has one filter, so if a type has several, the condition must select the devices
-	if filters := page.topics.EventFilters(cmp.Or(typ, "+")); len(filters) == 1 {
+	if filters := page.topics.UsualEventFilters(cmp.Or(typ, "+")); len(filters) == 1 {
 		from = filters[0]
 	}
 	switch source {

@@ -199,6 +199,7 @@ func (s *server) peopleRoutes(mux *http.ServeMux) {
 	mux.Handle("GET /settings", s.person(s.settings))
 	mux.Handle("POST /settings", s.person(with(s.ofOrg, s.changeSettings)))
 	mux.Handle("GET /settings/networks", s.person(shows(s.showNetworks)))
+	mux.Handle("POST /settings/topics", s.person(with(s.ofOrg, s.changeTopicSettings)))
 	mux.Handle("POST /settings/networks", s.person(with(s.ofOrg, s.changeNetworks)))
 	mux.Handle("GET /settings/policies", s.person(s.policies))
 	mux.Handle("POST /settings/policies", s.person(with(s.ofOrg, s.changePolicies)))

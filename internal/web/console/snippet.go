@@ -94,7 +94,7 @@ func (c client) user(name, username string, org records.Org) client {
 		name = "client" // its own is not fit for a topic
 	}
 	c.ID, c.User, c.Topic = name, username, "home/"+name+"/climate"
-	if org.Profile == records.ProfileHome {
+	if org.Hemtjanst {
 		c.Topic = "current/" + name + "/climate"
 		if org.Home.Prefix {
 			c.Topic = c.Org + "/" + c.Topic

@@ -20,6 +20,7 @@ import (
 // device. Nothing is kept about how far they came: that follows from what there is, and
 // each step can be left out or done elsewhere.
 type startPage struct {
+	ofDevice bool // it is about a device, also where the first steps would make an MQTT user
 	frame
 	howTo
 	Step    string // "you", "factor", "device" or "ready"
@@ -95,7 +96,7 @@ func (s *server) showStart(w http.ResponseWriter, r *http.Request, actor iam.Act
 		return err
 	}
 	needs := "user:write"
-	if p.Org.Profile == records.ProfileIoT2 {
+	if p.Org.Watson {
 		needs = "device:write"
 	}
 	pointless := p.Wrong == "" && !p.MayForAll(needs) // after a refusal, the page gives the reason
@@ -191,7 +192,7 @@ func (s *server) startDevice(w http.ResponseWriter, r *http.Request, actor iam.A
 	}
 	p.Type, p.ID = r.PostFormValue("type"), r.PostFormValue("id")
 	var token secret.String
-	if org.Profile == records.ProfileIoT2 {
+	if org.Watson {
 		_, err := s.registry.Devices.CreateDeviceType(ctx, actor, records.DeviceType{Org: org.ID, ID: p.Type})
 		if err != nil && errs.CodeOf(err) != errs.Conflict && errs.CodeOf(err) != errs.Denied { // that it is there already is fine
 			return err
@@ -201,7 +202,7 @@ func (s *server) startDevice(w http.ResponseWriter, r *http.Request, actor iam.A
 		}
 	} else {
 		u := records.User{Org: org.ID, Name: p.ID}
-		if org.Profile == records.ProfileHome {
+		if org.Hemtjanst {
 			u.Role = "provider"
 		} else {
 			for _, action := range []string{"publish", "subscribe", "receive"} {
@@ -224,7 +225,7 @@ func (s *server) startToken(w http.ResponseWriter, r *http.Request, actor iam.Ac
 	}
 	p.Type, p.ID = r.PostFormValue("type"), r.PostFormValue("id")
 	who := auth.Principal{Org: org.ID, Kind: auth.User, ID: p.ID}
-	if org.Profile == records.ProfileIoT2 {
+	if org.Watson {
 		d, err := s.registry.Devices.Device(r.Context(), actor, org.ID, p.Type, p.ID)
 		if err != nil {
 			return err
@@ -260,7 +261,7 @@ func (s *server) addInstructions(r *http.Request, actor iam.Actor, p *startPage,
 	if p.Fresh = token.Reveal() != ""; p.Fresh {
 		c.Password = token.Reveal()
 	}
-	if p.Org.Profile == records.ProfileIoT2 {
+	if p.Org.Watson || p.ofDevice {
 		if _, err := s.registry.Devices.Device(r.Context(), actor, p.Org.ID, p.Type, p.ID); err != nil {
 			return err
 		}
@@ -277,7 +278,7 @@ func (s *server) addInstructions(r *http.Request, actor iam.Actor, p *startPage,
 // RefusalsAddress is that of the refusals of the client that is awaited.
 func (p startPage) RefusalsAddress() string {
 	who := "user:" + p.ID
-	if p.Org.Profile == records.ProfileIoT2 {
+	if p.Org.Watson {
 		who = "device:" + p.Type + ":" + p.ID
 	}
 	return pageOf(refusalsPath, p.Org.ID, "who", who)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/device/inventory"
 	"github.com/keepmq/keepmq/internal/iam"
-	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/operations/usage"
 	"github.com/keepmq/keepmq/internal/ota/rollout"
@@ -104,7 +103,7 @@ func (s *server) addDevices(ctx context.Context, actor iam.Actor, f frame, x *su
 }
 
 func (s *server) addClients(ctx context.Context, actor iam.Actor, f frame, x *summary) error {
-	if f.Org.Profile == records.ProfileIoT2 || x.Loading || x.Counts.Total > 0 {
+	if !f.Org.OwnTopics || x.Loading || x.Counts.Total > 0 {
 		return nil
 	}
 	now, err := s.UsageLog.Present(ctx, actor, f.Org.ID)

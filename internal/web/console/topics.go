@@ -7,7 +7,6 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
-	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/topic"
 	"github.com/keepmq/keepmq/internal/operations/brokeradmin"
 )
@@ -35,10 +34,11 @@ var watsonFilters = []struct {
 
 // receivableFilters returns the widest subscriptions that the person may make.
 func (f frame) receivableFilters() []string {
-	if f.Org.Profile != records.ProfileIoT2 {
-		if f.mayForAll.Has(rbac.EventReceive) {
-			return []string{"#"}
-		}
+	ofMapped := len(f.topics.Mapped()) > 0 && f.may.Has(rbac.EventReceive)
+	if f.Org.OwnTopics && f.mayForAll.Has(rbac.EventReceive) || ofMapped {
+		return []string{"#"}
+	}
+	if f.topics.Standard().Empty() {
 		return nil
 	}
 	var filters []string
@@ -63,7 +63,7 @@ func (p topicTreePage) Publishable() string {
 	if p.may.Has(rbac.CommandPublish) {
 		kinds = append(kinds, "cmd")
 	}
-	if p.Org.Profile != records.ProfileIoT2 || len(kinds) == 0 {
+	if p.topics.Standard().Empty() || len(kinds) == 0 {
 		return ""
 	}
 	return "^iot-2/type/[^/]+/id/[^/]+/(" + strings.Join(kinds, "|") + ")/"

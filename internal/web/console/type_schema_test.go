@@ -38,7 +38,7 @@ func TestTypeSchema(t *testing.T) {
 func TestTypeSchemaNeedsTopics(t *testing.T) {
 	t.Parallel()
 	f := inPlant(t)
-	_, err := f.registry.Devices.CreateDeviceType(t.Context(), f.admin, records.DeviceType{Org: "plant1", ID: "meter"})
+	_, err := f.registry.Devices.CreateDeviceType(t.Context(), f.admin, records.DeviceType{Org: "plant1", ID: "meter", OwnTopicsOnly: true})
 	require.OK(t, err)
 	form := url.Values{"org": {"plant1"}, "type": {"meter"}, "schema": {"{}"}}
 	f.post(t, "/devices/types/schema", form).is(t, http.StatusUnprocessableEntity).says(t, "has no topics for events")

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/selector"
@@ -45,9 +44,6 @@ func (s *server) topicsPage(r *http.Request, actor iam.Actor) (p topicsPage, err
 	if err != nil {
 		return p, err
 	}
-	if p.Org.Profile == records.ProfileIoT2 {
-		return p, errs.E(errs.NotFound, "This organisation has the fixed topics of the profile iot-2.")
-	}
 	if id := r.FormValue("type"); id != "" {
 		p.Type, err = s.registry.Devices.DeviceType(r.Context(), actor, p.Org.ID, id)
 		return p, err
@@ -57,7 +53,7 @@ func (s *server) topicsPage(r *http.Request, actor iam.Actor) (p topicsPage, err
 
 // MayMap reports whether the person may change mappings.
 func (f frame) MayMap() bool {
-	return f.Org.Profile != records.ProfileIoT2 && f.MayForAll("type:write") && f.MayForAll("event:receive")
+	return f.MayForAll("type:write") && f.MayForAll("event:receive")
 }
 
 // changeTypeTopics previews, saves or removes a mapping.

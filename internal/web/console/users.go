@@ -74,10 +74,7 @@ func (s *server) users(w http.ResponseWriter, r *http.Request, actor iam.Actor, 
 // nothing says why no user is listed.
 func (p usersPage) nothing(asked bool) empty {
 	e := empty{Title: "No MQTT users yet", Text: "Anything that speaks MQTT connects as one, and uses the topics that its rules allow."}
-	switch {
-	case p.Org.Profile == records.ProfileIoT2:
-		return empty{Title: "This organisation has devices", Text: "MQTT users need an organisation with the plain or home profile.", Action: "Go to the devices", Address: pageOf("/devices", p.Org.ID)}
-	case asked:
+	if asked {
 		return empty{Title: "No matching users", Text: "Search by the start of the name.", Action: "Show all", Address: pageOf("/users", p.Org.ID)}
 	}
 	return e
@@ -122,7 +119,7 @@ type userPage struct {
 
 // typed returns the fields of u, with its rules as they were typed if they were.
 func (p *userPage) typed(u records.User, rules string) {
-	if p.Org.Profile == records.ProfileHome {
+	if u.Role != "" || p.Org.Hemtjanst && u.Created.IsZero() {
 		p.Typed = []input{{Name: "role", Label: "Role", Value: u.Role, Choices: userRoles}}
 		return
 	}

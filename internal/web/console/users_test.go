@@ -36,7 +36,7 @@ func TestUsers(t *testing.T) {
 	f.do(t, "GET", "/users").is(t, http.StatusUnauthorized)
 	f.signIn(t)
 	ctx := context.Background()
-	f.do(t, "GET", "/users").is(t, 200).says(t, "This organisation has devices")
+	f.do(t, "GET", "/users").is(t, 200).says(t, "No MQTT users yet")
 	_, err := f.registry.Orgs.CreateOrg(ctx, f.admin, records.Org{ID: "plain0", Name: "<b>Home", Profile: records.ProfilePlain})
 	must(t, err)
 	of := url.Values{"org": {"plain0"}}
@@ -94,9 +94,7 @@ func TestRulesForEverybody(t *testing.T) {
 	a := f.do(t, "GET", "/users/rules?org=plain0&user=anna&action=receive&topic=news/today").is(t, 200).says(t, ">yes</span>").says(t, "news/#")
 	checkPage(t, "/users/rules", a.body)
 	f.do(t, "GET", "/users/rules?org=plain0&user=ben&action=receive&topic=news/today").is(t, 200).says(t, "not found")
-	if a := f.do(t, "GET", "/users/rules?org="+string(f.first.Org.ID)); a.status == 200 {
-		t.Error("an organisation without MQTT users has rules for them")
-	}
+	f.do(t, "GET", "/users/rules?org="+string(f.first.Org.ID)).is(t, 200) // every organisation can have them
 }
 
 // In a home users have roles.

@@ -95,7 +95,7 @@ func (c *mqttClient) subscribeToAll(receive func(topic, payload string)) {
 	c.receive = receive
 	c.mu.Unlock()
 	system := auth.Principal{Org: auth.OrgID(c.site.org), Kind: auth.System, ID: "test"}
-	grant, err := profile.Grant(c.site.profile, profile.Identity{Ref: auth.Ref{Principal: system}})
+	grant, err := profile.Grant(profile.FirstSettings(c.site.profile), profile.Identity{Ref: auth.Ref{Principal: system}})
 	require.OK(c.site.t, err)
 	subscribe := &mqtt.Subscribe{PacketID: 1, Subscriptions: []mqtt.Subscription{{Filter: "#"}}}
 	for _, rule := range grant.Rules(auth.Subscribe) {

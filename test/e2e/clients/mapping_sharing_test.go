@@ -82,6 +82,7 @@ func typesByModel(p *plant) {
 	}
 
 	p.says("", "device", "delete", "lora:x1", "--yes")
+	p.says("", "device", "create", "pressure:x1")
 	p.uplinks(c, "x1", "PP", "", pressure2500)
 	p.awaitChannels(p.t, "pressure:x1", "pressure=2.5bar")
 

@@ -214,7 +214,7 @@ func mappedBadInput(p *plant) {
 	p.says("Description: +Küche 1", "device", "show", "meter", "Kuche_1-2da14dd0")
 
 	watson := &plant{org: p.site.org(p.t, "iot-2"), t: p.t}
-	watson.saysTo(watson.key(keepmq.NewApp{Role: "owner"}), "--profile plain", meterType...)
+	watson.saysTo(watson.key(keepmq.NewApp{Role: "owner"}), "Events: +site/", meterType...)
 }
 
 func mappingGrantsNothing(p *plant) {
@@ -356,6 +356,7 @@ func mappedWithoutHistory(p *plant) {
 	p.hasChannels(p.owner)
 
 	p.says("", "device", "delete", "meter", "m1", "--yes")
+	p.says("", "device", "create", "meter", "m1")
 	c.send("site/a/m1/data", 1, "2")
 	p.isOnline("meter", "m1")
 

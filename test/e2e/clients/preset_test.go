@@ -165,9 +165,9 @@ func presetOfHome(t *testing.T, s *site, prefixed bool) {
 	same(t, "described", h.about(t, "hemtjanst:d1"), "n|||")
 	var recording struct{ Enabled bool }
 	h.call(t, http.MethodGet, h.path("/recording"), nil, &recording)
-	same(t, "history is on", recording.Enabled, false)
+	same(t, "history is on", recording.Enabled, true)
 
-	h.call(t, http.MethodPatch, h.path("/recording"), map[string]bool{"enabled": true}, nil)
+	h.call(t, http.MethodPatch, h.path("/recording"), map[string]any{"topics": []string{at + "current/#"}}, nil)
 	p.send(true, at+"current/hue/1/on", "1")
 	h.awaitChannels(t, "hemtjanst:d1", "on=1")
 	h.awaitChannels(t, at+"current/hue/1/on", "value=1")

@@ -87,10 +87,11 @@ func TestMeaningsRetentionAndDefaultsInFiles(t *testing.T) {
 	for _, line := range []string{
 		"type create meter", "group create g", "type channel meter kwh --scale 0.001 --unit kWh --decimals 0", "type channel meter door --label Door",
 		"history set --raw-days 30 --yes", "state set --type meter serial=18446744073709551615 a.b=<1>", "state set --group g env=prod",
-		"org create Production --profile plain",
+		"org create Production --profile plain --id prod01",
 	} {
 		x.run(line, success, "")
 	}
+	x.recordNothing("prod01")
 	dump := x.run("org dump", success, `(?s)scale: 0.001.*18446744073709551615.*prod.*raw_days: 30`)
 	x.write(dump)
 	x.run("diff -f fleet.yaml --org Production", different, "older than 30 days would be deleted")

@@ -77,7 +77,12 @@ func TestContactsAndMutes(t *testing.T) {
 	x.run("alarm rule show warm --org copy01", success, `"bot" does not exist`)
 	x.run("alarm mutes --org copy01", success, "hamburg +warm")
 
-	widen := strings.NewReplacer("    gets: named\n", "", "    groups:\n      - hamburg\n", "", "gets: alarms\n      groups:\n        - hamburg", "gets: all")
+	for _, limit := range []string{"\n    groups:\n      - hamburg", "\n      groups:\n        - hamburg"} {
+		x.write(strings.Replace(file, limit, "", 1))
+		x.run("apply -f fleet.yaml", failure, "groups is missing, which would lift its limit")
+	}
+	widen := strings.NewReplacer("    gets: named\n", "", "    groups:\n      - hamburg\n", "    groups: []\n",
+		"gets: alarms\n      groups:\n        - hamburg", "gets: all\n      groups: []")
 	x.write(widen.Replace(file))
 	x.run("apply -f fleet.yaml", success, "")
 	x.run("contact list", success, `bot .* alarms +\w+\ndesk .* alarms +disabled\nhook .* all +\w+\n`)

@@ -48,7 +48,13 @@ func newTeamIn(t *testing.T, dir, settings string) *team {
 		"BRIDGE_CLOUD_PASSWORD=hunter-$bridge", "ROUTE_ARCHIVE_PASSWORD=hunter-route",
 		"ROUTE_ARCHIVE_TO=https://" + x.peer + "/in?key=hunter-to", "WEBHOOK_ON_CALL_URL=https://" + x.peer + "/hunter-hook",
 	}
+	x.recordNothing(x.Org)
 	return x
+}
+
+// recordNothing turns off the history of a new organisation, whose dump is then empty.
+func (x *team) recordNothing(org string) {
+	x.API.Call(http.MethodPatch, "/orgs/"+org+"/recording", map[string]any{"enabled": false, "topics": []string{}}, nil)
 }
 
 func tempFile(t *testing.T, text string) string {

@@ -117,7 +117,7 @@ func TestContainmentStopsAutomations(t *testing.T) {
 	d.Typed("incident open Stolen --credential application:"+app.Key, "Stolen")
 	d.Typed("incident contain --yes", "automation")
 	d.Typed("automation show door", "paused\n.*incident")
-	d.File("org.yaml", `automations: [{name: door, at: "03:00", zone: UTC, command: open, type: sensor}]`)
+	d.File("org.yaml", `automations: [{name: door, at: "03:00", zone: UTC, command: open, type: sensor, paused: false}]`)
 	d.Typed("diff -f org.yaml", "resume it by hand")
 	d.Typed("automation run door", "its owner")
 }

@@ -88,7 +88,7 @@ func TestDecoderOnWatsonTopics(t *testing.T) {
 	d.File("schema.json", `{"properties": {"humidity": {"maximum": 100}}}`)
 	d.Typed("type schema set sensor schema.json --refuse", "refused")
 	d.Send(probePayload)
-	d.Typed("type schema set sensor schema.json", "reported")
+	d.Typed("type schema set sensor schema.json --refuse=false", "reported")
 	d.Send("\x00\x00\xff\x00\x00", "\xca\xfe", "\xca\xfe")
 	hasReadings(d, "sensor:sensor-1", "humidity", 55, 255)
 	d.Await("both are counted", func() bool { return d.Told("2 left out") })

@@ -63,10 +63,11 @@ func TestFormulasOfAMappedType(t *testing.T) {
 	d.Keepmq("", "type", "channel", "pump", "total", "--formula", "p1 + p2")
 	d.Keepmq("High", "alarm", "rule", "create", "High", "--channel", "total", "--above", "10")
 
-	// A successor that registers itself starts with nothing.
+	// A successor starts with nothing.
 	publishAcked(d, "pump/a", `{"n": 5}`)
 	shows(`,sum,5\n$`, "history", "export", "pump:a", "sum")
 	d.Typed("device delete pump:a --yes", "")
+	d.Typed("device create pump:a", "")
 	publishAcked(d, "pump/a", `{"n": 1}`)
 	shows(`value\n[^\n]*,sum,1\n$`, "history", "export", "pump:a", "sum")
 

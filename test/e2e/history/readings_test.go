@@ -84,6 +84,7 @@ func TestReadingCommands(t *testing.T) {
 	d.Keepmq("has no channel", "history", "query", "sensor-1", "a")
 
 	d.Org = "plain1"
+	d.Typed("history disable", "")
 	d.Keepmq("history is off", "history", "query", "t", "value")
 	d.Keepmq("enabled", "history", "enable", "--topic", "t")
 	d.Publish(3)

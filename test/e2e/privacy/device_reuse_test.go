@@ -54,6 +54,7 @@ func TestRetainedMessagesDoNotDescribeASuccessor(t *testing.T) {
 	d.Recorded("plug:p", "old", 1)
 	d.Typed("device show plug:p", "MarkerModel")
 	d.Typed("device delete plug:p --yes", "Deleted")
+	d.Typed("device create plug:p", "Token")
 	retain(d, "tele/p/SENSOR", `{"level": 1}`)
 	d.Recorded("plug:p", "level", 1)
 	apply(d, d.Org, `POST /groups {"id": "hall"}

@@ -30,7 +30,7 @@ func TestRegistrationTakesNothing(t *testing.T) {
 	app.subscribe(1, "iot-2/type/+/id/+/evt/+/fmt/+")
 	for name, topic := range map[string]string{
 		"free": event("sensor", "one"), "another gateway's": event("sensor", "of-hub"), "no type": event("new", "x"), "a gateway": event("hubs", "third"),
-		"the other gateway": event("hubs", "hub"), "a command": "iot-2/type/sensor/id/x/cmd/c/fmt/json", "long": event("sensor", strings.Repeat("x", 37)),
+		"the other gateway": event("hubs", "hub"), "a command": "iot-2/type/sensor/id/x/cmd/c/fmt/json", "long": event("sensor", strings.Repeat("x", 200)),
 		"a name": event("sensor", "a b"), "climbing": event("sensor", ".."+"/.."),
 	} {
 		if code := c.publish(topic, "{}", false); code != mqtt.NotAuthorized {

@@ -31,6 +31,7 @@ var coreTests = selection{
 	"test/e2e/security TestCertificateIsItsDeviceOnly",
 	"test/e2e/security TestClientIDHijackAcrossIdentities",
 	"test/e2e/security TestPlainUsersAreApart",
+	"test/e2e/devices TestTopicRulesStopAtDevicesWithCredentials",
 	"test/robustness/cluster TestLimitedGatewayOnEveryNode",
 
 	// A client whose credentials are revoked is disconnected.
@@ -59,7 +60,11 @@ var coreTests = selection{
 }
 
 // These tests build the last release. They share a slice, so that only one slice builds it.
-var lastReleaseTests = selection{"test/robustness/cluster TestRollingUpgrade", "test/e2e/operations TestUpgradeOfSeparateRoles"}
+var lastReleaseTests = selection{
+	"test/robustness/cluster TestRollingUpgrade",
+	"test/e2e/operations TestUpgradeOfSeparateRoles",
+	"test/e2e/operations TestUpgradeKeepsTopicRights",
+}
 
 // These tests fill a slice each.
 var (

@@ -69,7 +69,7 @@ func (s *server) createInstance(ctx context.Context, c *compat.Call) (any, error
 // safe from whoever deletes these.
 func (s *server) find(ctx context.Context, c *compat.Call) (records.Org, error) {
 	o, err := s.Registry.Orgs.Org(ctx, c.Actor, auth.OrgID(c.Path("id")))
-	if err == nil && o.Profile != records.ProfilePlain {
+	if err == nil && !isInstance(o) {
 		err = errs.E(errs.NotFound, "organisation %q is not an instance", string(o.ID))
 	}
 	return o, err
@@ -84,7 +84,7 @@ func (s *server) listInstances(ctx context.Context, c *compat.Call) (any, error)
 			return nil, err
 		}
 		for _, o := range orgs {
-			if o.Profile == records.ProfilePlain {
+			if isInstance(o) {
 				all = append(all, s.instanceOf(o))
 			}
 		}
@@ -126,3 +126,6 @@ func (s *server) deleteInstance(ctx context.Context, c *compat.Call) (any, error
 	}
 	return nil, s.Registry.Orgs.DeleteOrg(ctx, c.Actor, o.ID)
 }
+
+// isInstance reports whether an organisation behaves like a Mosquitto of its own.
+func isInstance(o records.Org) bool { return !o.Watson && !o.Hemtjanst }

@@ -2,7 +2,7 @@
 // it: below /cloudmqtt/api that of an instance, its users and their rules, and at
 // /api/instances that of an account, which has instances.
 //
-// An instance is an organisation with the profile "plain". The face has no state and no
+// An instance is an organisation without Watson's or Hemtjänst's conventions. The face has no state and no
 // rules of its own: each route calls the same functions as our own API, so that
 // permissions, limits and audit records are the same. Routes are in routes.go; what
 // differs from the platform is in docs/reference/mosquitto.md.

@@ -6,7 +6,7 @@
 CREATE OR REPLACE FUNCTION decision_org_insert() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM server_decision WHERE owner = '' AND subject = 'org' AND name = NEW."id")) THEN
     INSERT INTO server_decision SELECT '', 'org', NEW."id",
-        CAST(json_build_object('id', NEW."id", 'rules', NEW."rules", 'any_client', CAST(CAST(NEW."any_client" AS INTEGER) AS TEXT), 'home_anonymous', CAST(CAST(NEW."home_anonymous" AS INTEGER) AS TEXT), 'network', NEW."network", 'connection_policy', NEW."connection_policy", 'second_factor', CAST(CAST(NEW."second_factor" AS INTEGER) AS TEXT), 'limits', NEW."limits", 'kind_limits', NEW."kind_limits", 'disabled', CAST(CAST(NEW."disabled" AS INTEGER) AS TEXT)) AS TEXT), FALSE, 0, 0
+        CAST(json_build_object('id', NEW."id", 'rules', NEW."rules", 'any_client', CAST(CAST(NEW."any_client" AS INTEGER) AS TEXT), 'home_anonymous', CAST(CAST(NEW."home_anonymous" AS INTEGER) AS TEXT), 'network', NEW."network", 'connection_policy', NEW."connection_policy", 'second_factor', CAST(CAST(NEW."second_factor" AS INTEGER) AS TEXT), 'limits', NEW."limits", 'kind_limits', NEW."kind_limits", 'watson', CAST(CAST(NEW."watson" AS INTEGER) AS TEXT), 'own_topics', CAST(CAST(NEW."own_topics" AS INTEGER) AS TEXT), 'hemtjanst', CAST(CAST(NEW."hemtjanst" AS INTEGER) AS TEXT), 'disabled', CAST(CAST(NEW."disabled" AS INTEGER) AS TEXT)) AS TEXT), FALSE, 0, 0
         WHERE TRUE
         ON CONFLICT (owner, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
     END IF;
@@ -14,15 +14,15 @@ CREATE OR REPLACE FUNCTION decision_org_insert() RETURNS trigger LANGUAGE plpgsq
 END $$;
 CREATE OR REPLACE TRIGGER decision_org_insert AFTER INSERT ON org FOR EACH ROW EXECUTE FUNCTION decision_org_insert();
 CREATE OR REPLACE FUNCTION decision_org_update() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
-    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."id" IS DISTINCT FROM NEW."id" OR OLD."rules" IS DISTINCT FROM NEW."rules" OR OLD."any_client" IS DISTINCT FROM NEW."any_client" OR OLD."home_anonymous" IS DISTINCT FROM NEW."home_anonymous" OR OLD."network" IS DISTINCT FROM NEW."network" OR OLD."connection_policy" IS DISTINCT FROM NEW."connection_policy" OR OLD."second_factor" IS DISTINCT FROM NEW."second_factor" OR OLD."limits" IS DISTINCT FROM NEW."limits" OR OLD."kind_limits" IS DISTINCT FROM NEW."kind_limits" OR OLD."disabled" IS DISTINCT FROM NEW."disabled") THEN
+    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."id" IS DISTINCT FROM NEW."id" OR OLD."rules" IS DISTINCT FROM NEW."rules" OR OLD."any_client" IS DISTINCT FROM NEW."any_client" OR OLD."home_anonymous" IS DISTINCT FROM NEW."home_anonymous" OR OLD."network" IS DISTINCT FROM NEW."network" OR OLD."connection_policy" IS DISTINCT FROM NEW."connection_policy" OR OLD."second_factor" IS DISTINCT FROM NEW."second_factor" OR OLD."limits" IS DISTINCT FROM NEW."limits" OR OLD."kind_limits" IS DISTINCT FROM NEW."kind_limits" OR OLD."watson" IS DISTINCT FROM NEW."watson" OR OLD."own_topics" IS DISTINCT FROM NEW."own_topics" OR OLD."hemtjanst" IS DISTINCT FROM NEW."hemtjanst" OR OLD."disabled" IS DISTINCT FROM NEW."disabled") THEN
     INSERT INTO server_decision SELECT '', 'org', NEW."id",
-        CAST(json_build_object('id', NEW."id", 'rules', NEW."rules", 'any_client', CAST(CAST(NEW."any_client" AS INTEGER) AS TEXT), 'home_anonymous', CAST(CAST(NEW."home_anonymous" AS INTEGER) AS TEXT), 'network', NEW."network", 'connection_policy', NEW."connection_policy", 'second_factor', CAST(CAST(NEW."second_factor" AS INTEGER) AS TEXT), 'limits', NEW."limits", 'kind_limits', NEW."kind_limits", 'disabled', CAST(CAST(NEW."disabled" AS INTEGER) AS TEXT)) AS TEXT), FALSE, 0, 0
+        CAST(json_build_object('id', NEW."id", 'rules', NEW."rules", 'any_client', CAST(CAST(NEW."any_client" AS INTEGER) AS TEXT), 'home_anonymous', CAST(CAST(NEW."home_anonymous" AS INTEGER) AS TEXT), 'network', NEW."network", 'connection_policy', NEW."connection_policy", 'second_factor', CAST(CAST(NEW."second_factor" AS INTEGER) AS TEXT), 'limits', NEW."limits", 'kind_limits', NEW."kind_limits", 'watson', CAST(CAST(NEW."watson" AS INTEGER) AS TEXT), 'own_topics', CAST(CAST(NEW."own_topics" AS INTEGER) AS TEXT), 'hemtjanst', CAST(CAST(NEW."hemtjanst" AS INTEGER) AS TEXT), 'disabled', CAST(CAST(NEW."disabled" AS INTEGER) AS TEXT)) AS TEXT), FALSE, 0, 0
         WHERE TRUE
         ON CONFLICT (owner, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
     END IF;
     RETURN NULL;
 END $$;
-CREATE OR REPLACE TRIGGER decision_org_update AFTER UPDATE OF "id", "rules", "any_client", "home_anonymous", "network", "connection_policy", "second_factor", "limits", "kind_limits", "disabled" ON org FOR EACH ROW EXECUTE FUNCTION decision_org_update();
+CREATE OR REPLACE TRIGGER decision_org_update AFTER UPDATE OF "id", "rules", "any_client", "home_anonymous", "network", "connection_policy", "second_factor", "limits", "kind_limits", "watson", "own_topics", "hemtjanst", "disabled" ON org FOR EACH ROW EXECUTE FUNCTION decision_org_update();
 CREATE OR REPLACE FUNCTION decision_org_delete() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF NOT EXISTS (SELECT 1 FROM decision_pause) THEN
     DELETE FROM server_decision WHERE owner = '' AND subject = 'org' AND name = OLD."id";
@@ -96,7 +96,7 @@ CREATE OR REPLACE TRIGGER decision_retired_org_delete AFTER DELETE ON retired_or
 CREATE OR REPLACE FUNCTION decision_device_type_insert() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM decision WHERE org = NEW.org AND subject = 'device_type' AND name = NEW."id")) THEN
     INSERT INTO decision SELECT NEW.org, 'device_type', NEW."id",
-        CAST(json_build_object('id', NEW."id", 'connection_policy', NEW."connection_policy", 'mapping', NEW."mapping", 'limits', NEW."limits") AS TEXT), FALSE, 0, 0
+        CAST(json_build_object('id', NEW."id", 'connection_policy', NEW."connection_policy", 'mapping', NEW."mapping", 'limits', NEW."limits", 'own_topics_only', CAST(CAST(NEW."own_topics_only" AS INTEGER) AS TEXT)) AS TEXT), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
     END IF;
@@ -104,15 +104,15 @@ CREATE OR REPLACE FUNCTION decision_device_type_insert() RETURNS trigger LANGUAG
 END $$;
 CREATE OR REPLACE TRIGGER decision_device_type_insert AFTER INSERT ON device_type FOR EACH ROW EXECUTE FUNCTION decision_device_type_insert();
 CREATE OR REPLACE FUNCTION decision_device_type_update() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
-    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."id" IS DISTINCT FROM NEW."id" OR OLD."connection_policy" IS DISTINCT FROM NEW."connection_policy" OR OLD."mapping" IS DISTINCT FROM NEW."mapping" OR OLD."limits" IS DISTINCT FROM NEW."limits") THEN
+    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."id" IS DISTINCT FROM NEW."id" OR OLD."connection_policy" IS DISTINCT FROM NEW."connection_policy" OR OLD."mapping" IS DISTINCT FROM NEW."mapping" OR OLD."limits" IS DISTINCT FROM NEW."limits" OR OLD."own_topics_only" IS DISTINCT FROM NEW."own_topics_only") THEN
     INSERT INTO decision SELECT NEW.org, 'device_type', NEW."id",
-        CAST(json_build_object('id', NEW."id", 'connection_policy', NEW."connection_policy", 'mapping', NEW."mapping", 'limits', NEW."limits") AS TEXT), FALSE, 0, 0
+        CAST(json_build_object('id', NEW."id", 'connection_policy', NEW."connection_policy", 'mapping', NEW."mapping", 'limits', NEW."limits", 'own_topics_only', CAST(CAST(NEW."own_topics_only" AS INTEGER) AS TEXT)) AS TEXT), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
     END IF;
     RETURN NULL;
 END $$;
-CREATE OR REPLACE TRIGGER decision_device_type_update AFTER UPDATE OF "id", "connection_policy", "mapping", "limits" ON device_type FOR EACH ROW EXECUTE FUNCTION decision_device_type_update();
+CREATE OR REPLACE TRIGGER decision_device_type_update AFTER UPDATE OF "id", "connection_policy", "mapping", "limits", "own_topics_only" ON device_type FOR EACH ROW EXECUTE FUNCTION decision_device_type_update();
 CREATE OR REPLACE FUNCTION decision_device_type_delete() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF NOT EXISTS (SELECT 1 FROM decision_pause) THEN
     DELETE FROM decision WHERE org = OLD.org AND subject = 'device_type' AND name = OLD."id";
@@ -1362,7 +1362,7 @@ CREATE OR REPLACE TRIGGER decision_monitor_delete AFTER DELETE ON monitor FOR EA
 CREATE OR REPLACE FUNCTION decision_mqtt_user_insert() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (EXISTS (SELECT 1 FROM decision WHERE org = NEW.org AND subject = 'mqtt_user' AND name = NEW."name")) THEN
     INSERT INTO decision SELECT NEW.org, 'mqtt_user', NEW."name",
-        CAST(json_build_object('name', NEW."name", 'uid', NEW."uid", 'token_hash/hex', encode(NEW."token_hash", 'hex'), 'scram/hex', encode(NEW."scram", 'hex'), 'token_version', CAST(NEW."token_version" AS TEXT), 'token_at', CAST(NEW."token_at" AS TEXT), 'token_until', CAST(NEW."token_until" AS TEXT), 'old_hash/hex', encode(NEW."old_hash", 'hex'), 'old_scram/hex', encode(NEW."old_scram", 'hex'), 'old_until', CAST(NEW."old_until" AS TEXT), 'imported/hex', encode(NEW."imported", 'hex'), 'role', NEW."role", 'rules', NEW."rules", 'disabled', CAST(CAST(NEW."disabled" AS INTEGER) AS TEXT), 'require_certificate', CAST(CAST(NEW."require_certificate" AS INTEGER) AS TEXT)) AS TEXT), FALSE, 0, 0
+        CAST(json_build_object('name', NEW."name", 'uid', NEW."uid", 'token_hash/hex', encode(NEW."token_hash", 'hex'), 'scram/hex', encode(NEW."scram", 'hex'), 'token_version', CAST(NEW."token_version" AS TEXT), 'token_at', CAST(NEW."token_at" AS TEXT), 'token_until', CAST(NEW."token_until" AS TEXT), 'old_hash/hex', encode(NEW."old_hash", 'hex'), 'old_scram/hex', encode(NEW."old_scram", 'hex'), 'old_until', CAST(NEW."old_until" AS TEXT), 'imported/hex', encode(NEW."imported", 'hex'), 'role', NEW."role", 'rules', NEW."rules", 'default_rules', CAST(CAST(NEW."default_rules" AS INTEGER) AS TEXT), 'disabled', CAST(CAST(NEW."disabled" AS INTEGER) AS TEXT), 'require_certificate', CAST(CAST(NEW."require_certificate" AS INTEGER) AS TEXT)) AS TEXT), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
     END IF;
@@ -1370,19 +1370,19 @@ CREATE OR REPLACE FUNCTION decision_mqtt_user_insert() RETURNS trigger LANGUAGE 
 END $$;
 CREATE OR REPLACE TRIGGER decision_mqtt_user_insert AFTER INSERT ON mqtt_user FOR EACH ROW EXECUTE FUNCTION decision_mqtt_user_insert();
 CREATE OR REPLACE FUNCTION decision_mqtt_user_update() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
-    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."name" IS DISTINCT FROM NEW."name" OR OLD."uid" IS DISTINCT FROM NEW."uid" OR OLD."token_hash" IS DISTINCT FROM NEW."token_hash" OR OLD."scram" IS DISTINCT FROM NEW."scram" OR OLD."token_version" IS DISTINCT FROM NEW."token_version" OR OLD."token_at" IS DISTINCT FROM NEW."token_at" OR OLD."token_until" IS DISTINCT FROM NEW."token_until" OR OLD."old_hash" IS DISTINCT FROM NEW."old_hash" OR OLD."old_scram" IS DISTINCT FROM NEW."old_scram" OR OLD."old_until" IS DISTINCT FROM NEW."old_until" OR OLD."imported" IS DISTINCT FROM NEW."imported" OR OLD."role" IS DISTINCT FROM NEW."role" OR OLD."rules" IS DISTINCT FROM NEW."rules" OR OLD."disabled" IS DISTINCT FROM NEW."disabled" OR OLD."require_certificate" IS DISTINCT FROM NEW."require_certificate") THEN
+    IF NOT EXISTS (SELECT 1 FROM decision_pause) AND (OLD."name" IS DISTINCT FROM NEW."name" OR OLD."uid" IS DISTINCT FROM NEW."uid" OR OLD."token_hash" IS DISTINCT FROM NEW."token_hash" OR OLD."scram" IS DISTINCT FROM NEW."scram" OR OLD."token_version" IS DISTINCT FROM NEW."token_version" OR OLD."token_at" IS DISTINCT FROM NEW."token_at" OR OLD."token_until" IS DISTINCT FROM NEW."token_until" OR OLD."old_hash" IS DISTINCT FROM NEW."old_hash" OR OLD."old_scram" IS DISTINCT FROM NEW."old_scram" OR OLD."old_until" IS DISTINCT FROM NEW."old_until" OR OLD."imported" IS DISTINCT FROM NEW."imported" OR OLD."role" IS DISTINCT FROM NEW."role" OR OLD."rules" IS DISTINCT FROM NEW."rules" OR OLD."default_rules" IS DISTINCT FROM NEW."default_rules" OR OLD."disabled" IS DISTINCT FROM NEW."disabled" OR OLD."require_certificate" IS DISTINCT FROM NEW."require_certificate") THEN
     INSERT INTO decision SELECT NEW.org, 'mqtt_user', NEW."name",
-        CAST(json_build_object('name', NEW."name", 'uid', NEW."uid", 'token_hash/hex', encode(NEW."token_hash", 'hex'), 'scram/hex', encode(NEW."scram", 'hex'), 'token_version', CAST(NEW."token_version" AS TEXT), 'token_at', CAST(NEW."token_at" AS TEXT), 'token_until', CAST(NEW."token_until" AS TEXT), 'old_hash/hex', encode(NEW."old_hash", 'hex'), 'old_scram/hex', encode(NEW."old_scram", 'hex'), 'old_until', CAST(NEW."old_until" AS TEXT), 'imported/hex', encode(NEW."imported", 'hex'), 'role', NEW."role", 'rules', NEW."rules", 'disabled', CAST(CAST(NEW."disabled" AS INTEGER) AS TEXT), 'require_certificate', CAST(CAST(NEW."require_certificate" AS INTEGER) AS TEXT)) AS TEXT), FALSE, 0, 0
+        CAST(json_build_object('name', NEW."name", 'uid', NEW."uid", 'token_hash/hex', encode(NEW."token_hash", 'hex'), 'scram/hex', encode(NEW."scram", 'hex'), 'token_version', CAST(NEW."token_version" AS TEXT), 'token_at', CAST(NEW."token_at" AS TEXT), 'token_until', CAST(NEW."token_until" AS TEXT), 'old_hash/hex', encode(NEW."old_hash", 'hex'), 'old_scram/hex', encode(NEW."old_scram", 'hex'), 'old_until', CAST(NEW."old_until" AS TEXT), 'imported/hex', encode(NEW."imported", 'hex'), 'role', NEW."role", 'rules', NEW."rules", 'default_rules', CAST(CAST(NEW."default_rules" AS INTEGER) AS TEXT), 'disabled', CAST(CAST(NEW."disabled" AS INTEGER) AS TEXT), 'require_certificate', CAST(CAST(NEW."require_certificate" AS INTEGER) AS TEXT)) AS TEXT), FALSE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = NEW.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
     END IF;
     RETURN NULL;
 END $$;
-CREATE OR REPLACE TRIGGER decision_mqtt_user_update AFTER UPDATE OF "name", "uid", "token_hash", "scram", "token_version", "token_at", "token_until", "old_hash", "old_scram", "old_until", "imported", "role", "rules", "disabled", "require_certificate" ON mqtt_user FOR EACH ROW EXECUTE FUNCTION decision_mqtt_user_update();
+CREATE OR REPLACE TRIGGER decision_mqtt_user_update AFTER UPDATE OF "name", "uid", "token_hash", "scram", "token_version", "token_at", "token_until", "old_hash", "old_scram", "old_until", "imported", "role", "rules", "default_rules", "disabled", "require_certificate" ON mqtt_user FOR EACH ROW EXECUTE FUNCTION decision_mqtt_user_update();
 CREATE OR REPLACE FUNCTION decision_mqtt_user_delete() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF NOT EXISTS (SELECT 1 FROM decision_pause) THEN
     INSERT INTO decision SELECT OLD.org, 'mqtt_user', OLD."name",
-        CAST(json_build_object('name', OLD."name", 'uid', OLD."uid", 'token_hash/hex', encode(OLD."token_hash", 'hex'), 'scram/hex', encode(OLD."scram", 'hex'), 'token_version', CAST(OLD."token_version" AS TEXT), 'token_at', CAST(OLD."token_at" AS TEXT), 'token_until', CAST(OLD."token_until" AS TEXT), 'old_hash/hex', encode(OLD."old_hash", 'hex'), 'old_scram/hex', encode(OLD."old_scram", 'hex'), 'old_until', CAST(OLD."old_until" AS TEXT), 'imported/hex', encode(OLD."imported", 'hex'), 'role', OLD."role", 'rules', OLD."rules", 'disabled', CAST(CAST(OLD."disabled" AS INTEGER) AS TEXT), 'require_certificate', CAST(CAST(OLD."require_certificate" AS INTEGER) AS TEXT)) AS TEXT), TRUE, 0, 0
+        CAST(json_build_object('name', OLD."name", 'uid', OLD."uid", 'token_hash/hex', encode(OLD."token_hash", 'hex'), 'scram/hex', encode(OLD."scram", 'hex'), 'token_version', CAST(OLD."token_version" AS TEXT), 'token_at', CAST(OLD."token_at" AS TEXT), 'token_until', CAST(OLD."token_until" AS TEXT), 'old_hash/hex', encode(OLD."old_hash", 'hex'), 'old_scram/hex', encode(OLD."old_scram", 'hex'), 'old_until', CAST(OLD."old_until" AS TEXT), 'imported/hex', encode(OLD."imported", 'hex'), 'role', OLD."role", 'rules', OLD."rules", 'default_rules', CAST(CAST(OLD."default_rules" AS INTEGER) AS TEXT), 'disabled', CAST(CAST(OLD."disabled" AS INTEGER) AS TEXT), 'require_certificate', CAST(CAST(OLD."require_certificate" AS INTEGER) AS TEXT)) AS TEXT), TRUE, 0, 0
         WHERE EXISTS (SELECT 1 FROM org WHERE org.id = OLD.org AND NOT org.deleting)
         ON CONFLICT (org, subject, name) DO UPDATE SET content = excluded.content, deleted = excluded.deleted, until_at = excluded.until_at, decided_at = 0;
     END IF;

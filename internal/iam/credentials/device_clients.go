@@ -1,0 +1,39 @@
+package credentials
+
+import (
+	"context"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/secret"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
+)
+
+// rotateClient is the part of a device's rotation that concerns the way in which it signs in. Its own MQTT user gets the
+// new token as its password, a shared client is named, and a device that has used its token may change to such a client.
+// noUsers is the refusal, if any, of the actor's permission to change users.
+func (r *Service) rotateClient(ctx context.Context, tx *store.Tx, d records.Device, x Rotation, token secret.String, noUsers error, e *iam.Effect) error {
+	if d.Via == d.Principal() {
+		if err := records.SetVia(ctx, tx, d.Org, d.Name(), auth.Principal{}); err != nil {
+			return err
+		}
+	}
+	devices.WarnOfSharedClient(ctx, tx, d)
+	user, hasOne, err := records.ReadOwnUser(ctx, tx, d)
+	if err != nil || !hasOne {
+		return err
+	}
+	if noUsers != nil {
+		return errs.Wrap(errs.CodeOf(noUsers), noUsers, d.Name().String()+" signs in as the MQTT user "+user.ID+"; ask somebody who may change users")
+	}
+	password, err := r.tokens.ChosenFresh(user, token)
+	if err != nil {
+		return err
+	}
+	e.AddDetail("user", user.ID)
+	iam.Warn(ctx, tx, "this device signs in as the MQTT user %s, so the new token is that user's password too", user.ID)
+	return ReplaceToken(ctx, r, tx, user, x, password, e)
+}

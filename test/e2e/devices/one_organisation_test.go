@@ -1,0 +1,317 @@
+package devices
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/keepmq/keepmq/internal/base/require"
+	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/test/framework/fixture"
+)
+
+// A site is an installation whose commands apply to one organisation.
+type site struct{ *fixture.Installation }
+
+// eachProfile runs a test in the first organisation of a new server, and in one of each other profile.
+func eachProfile(t *testing.T, test func(site)) {
+	for _, profile := range []string{"iot-2", "plain", "home"} {
+		t.Run(profile, func(t *testing.T) {
+			t.Parallel()
+			s := site{fixture.NewEmpty(t, filepath.Join(t.TempDir(), "data"))}
+			s.Org = s.Server.Org
+			if profile != "iot-2" {
+				s.Org = s.made("org create Other --profile " + profile).ID
+			}
+			test(s)
+		})
+	}
+}
+
+// An item has the fields that the tests need of whatever a command has made.
+type item struct{ ID, Key, Token, Username, Password string }
+
+// made runs a command that must succeed, and returns its answer.
+func (s site) made(line string, more ...string) (x item) {
+	s.T.Helper()
+	out, err := s.Command(slices.Concat(strings.Fields(line), more, []string{"--json"})...).Output()
+	if err != nil {
+		s.T.Fatalf("keepmq %s: %v", line, err)
+	}
+	require.OK(s.T, json.Unmarshal(out, &x))
+	return x
+}
+
+// said runs a command that must succeed, and returns all its output.
+func (s site) said(line string, more ...string) string {
+	s.T.Helper()
+	out, err := s.Command(append(strings.Fields(line), more...)...).CombinedOutput()
+	if err != nil {
+		s.T.Fatalf("keepmq %s: %v\n%s", line, err, out)
+	}
+	return string(out)
+}
+
+func (s site) device(name string) fixture.Account {
+	s.T.Helper()
+	return fixture.Account{Client: "d:" + s.Org + ":" + name, User: "use-token-auth", Password: s.made("device create " + name).Token}
+}
+
+func (s site) user(name string) fixture.Account {
+	s.T.Helper()
+	u := s.made("user create " + name)
+	return fixture.Account{Client: name, User: u.Username, Password: u.Password}
+}
+
+func (s site) key(flags string) fixture.Account {
+	s.T.Helper()
+	k := s.made("app create " + flags)
+	return fixture.Account{Client: "a:" + s.Org + ":" + k.Key[len(k.Key)-6:], User: k.Key, Password: k.Token}
+}
+
+// A connection is that of a client, or nil if the client was refused.
+type connection struct {
+	*fixture.Wire
+	got []string // the topics of the messages that have arrived between acknowledgements
+}
+
+func (s site) connect(a fixture.Account, v mqtt.Version) *connection {
+	s.T.Helper()
+	w, ack := s.Raw(a, v, true, 0)
+	s.T.Cleanup(w.Close)
+	if ack == nil || ack.Code != mqtt.Success {
+		return nil
+	}
+	return &connection{Wire: w}
+}
+
+// answer returns the next packet that is no message.
+func (c *connection) answer() mqtt.Packet {
+	for {
+		p := c.Next()
+		m, isMessage := p.(*mqtt.Publish)
+		if !isMessage {
+			return p
+		}
+		c.got = append(c.got, string(m.Topic))
+	}
+}
+
+// publish reports whether a message was acknowledged as accepted.
+func (c *connection) publish(topic, payload string, retain bool) bool {
+	if c == nil {
+		return false
+	}
+	c.Write(&mqtt.Publish{PacketID: 8, QoS: 1, Retain: retain, Topic: []byte(topic), Payload: []byte(payload)})
+	ack, isAck := c.answer().(*mqtt.Ack)
+	return isAck && ack.Code < mqtt.UnspecifiedError
+}
+
+func (c *connection) subscribe(filter string) bool {
+	c.Write(&mqtt.Subscribe{PacketID: 9, Subscriptions: []mqtt.Subscription{{Filter: filter}}})
+	ack, isAck := c.answer().(*mqtt.Suback)
+	return isAck && ack.Codes[0] < mqtt.UnspecifiedError
+}
+
+// until returns the topics of the messages up to one on last, or nil if that does not come.
+func (c *connection) until(last string) []string {
+	for !slices.Contains(c.got, last) {
+		m, isMessage := c.Next().(*mqtt.Publish)
+		if !isMessage {
+			return nil
+		}
+		c.got = append(c.got, string(m.Topic))
+	}
+	got := c.got
+	c.got = nil
+	return got
+}
+
+func (s site) holds(ok bool, what string) {
+	s.T.Helper()
+	if !ok {
+		s.T.Fatalf("not true: %s", what)
+	}
+}
+
+func (s site) hasReadings(device, channel string, want ...float64) {
+	s.T.Helper()
+	if got := s.Recorded(device, channel, len(want)); !slices.Equal(got, want) {
+		s.T.Fatalf("%s has the readings %v, want %v", device, got, want)
+	}
+}
+
+func (s site) exists(device string) bool {
+	return s.API.Do(http.MethodGet, "/orgs/"+s.Org+"/devices/"+strings.Replace(device, ":", "/", 1), nil, nil) == nil
+}
+
+func TestEveryKindOfDeviceInOneOrganisation(t *testing.T) {
+	t.Parallel()
+	eachProfile(t, func(s site) {
+		fridge := s.device("fridge:kitchen")
+		s.Edge(s.made("device enrol cabinet:hall").Token)
+		s.said("type create plug --preset tasmota")
+		plugs := s.connect(s.user("plugs"), mqtt.V311)
+
+		kitchen := s.connect(fridge, mqtt.V311)
+		s.holds(kitchen.publish("iot-2/evt/status/fmt/json", `{"celsius": 4}`, false), "the fridge publishes")
+		s.holds(plugs.publish("tele/kettle/SENSOR", `{"ENERGY": {"Power": 900}}`, false), "a plug publishes")
+		s.hasReadings("fridge:kitchen", "celsius", 4)
+		s.hasReadings("plug:kettle", "ENERGY.Power", 900)
+		s.Await("the agent is recorded", func() bool { return strings.Contains(s.said("history list"), "cabinet:hall") })
+		s.holds(!strings.Contains(s.said("history list"), "tele/"), "the plug is recorded once")
+
+		s.holds(kitchen.subscribe("iot-2/cmd/+/fmt/+") && plugs.subscribe("cmnd/kettle/#"), "both subscribe")
+		s.said("command send fridge:kitchen defrost {}")
+		s.said("command send plug:kettle POWER OFF")
+		s.holds(kitchen.until("iot-2/cmd/defrost/fmt/json") != nil, "the fridge gets its command")
+		s.holds(plugs.until("cmnd/kettle/POWER") != nil, "the plug gets its command")
+	})
+}
+
+func TestTopicRulesStopAtDevicesWithCredentials(t *testing.T) {
+	t.Parallel()
+	eachProfile(t, func(s site) {
+		const standard = "iot-2/type/fridge/id/kitchen/"
+		all := s.connect(s.user("all"), mqtt.V5)
+		all.publish(standard+"cmd/planted/fmt/json", "{}", true) // before the type exists
+		s.made("org rules", "allow write #", "allow read #")
+		kitchen, cellar := s.connect(s.device("fridge:kitchen"), mqtt.V5), s.connect(s.device("fridge:cellar"), mqtt.V5)
+		app := s.connect(s.key("--role PD_STANDARD_APP"), mqtt.V5)
+		s.holds(all.subscribe("#") && cellar.subscribe("#") && kitchen.subscribe("iot-2/cmd/+/fmt/+"), "all subscribe")
+
+		forged := []string{
+			standard + "evt/status/fmt/json", standard + "cmd/open/fmt/json", standard + "cmd/open/reply", standard + "state/reported",
+			standard + "mon", "iotdevice-1/type/fridge/id/kitchen/mgmt/manage", "iotdm-1/type/fridge/id/kitchen/mgmt/initiate/device/reboot",
+		}
+		for _, topic := range forged {
+			s.holds(!all.publish(topic, `{"celsius": 99}`, false), "a user is refused on "+topic)
+		}
+		s.holds(!app.publish(standard+"cmd/open/fmt/json", "{}", true), "a command cannot be retained")
+		s.holds(app.publish(standard+"cmd/open/fmt/json", "{}", false), "an API key sends a command")
+		s.holds(slices.Equal(kitchen.until("iot-2/cmd/open/fmt/json"), []string{"iot-2/cmd/open/fmt/json"}), "the device gets that command alone")
+		s.holds(kitchen.publish("iot-2/evt/status/fmt/json", `{"celsius": 4}`, false) && kitchen.publish("last", "1", false), "the device publishes")
+		s.holds(slices.Equal(all.until("last"), []string{standard + "evt/status/fmt/json", "last"}), "the user gets events, and no commands")
+		got := slices.DeleteFunc(cellar.until("last"), func(topic string) bool { return strings.HasPrefix(topic, "iot-2/state/") }) // its own
+		s.holds(slices.Equal(got, []string{"last"}), fmt.Sprint("another device gets nothing of it: ", got))
+		s.hasReadings("fridge:kitchen", "celsius", 4)
+
+		// The same on the topics of a mapping, once the device has used its credential.
+		s.said("type create meter --events site/{device}/data --commands site/{device}/do/{command}")
+		meter := s.connect(s.device("meter:m1"), mqtt.V5)
+		s.holds(meter.publish("site/m1/data", `{"kw": 1}`, false) && meter.subscribe("site/m1/do/#"), "the meter works")
+		s.hasReadings("meter:m1", "kw", 1)
+		s.holds(all.subscribe("site/m1/do/#"), "the user subscribes")
+		all.publish("site/m1/data", `{"kw": 99}`, false)
+		s.said("command send meter:m1 reset {}")
+		s.holds(meter.until("site/m1/do/reset") != nil, "the meter gets its command")
+		s.holds(meter.publish("site/m1/data", `{"kw": 2}`, false) && meter.publish("end", "1", false), "the meter goes on")
+		s.hasReadings("meter:m1", "kw", 1, 2)
+		s.holds(!slices.Contains(all.until("end"), "site/m1/do/reset"), "the user gets no command")
+		s.Await("the owner is told", func() bool { return s.Told("another client has published") })
+	})
+}
+
+func TestLimitedKeyGetsItsGroupOnAnyTopics(t *testing.T) {
+	t.Parallel()
+	eachProfile(t, func(s site) {
+		s.said("type create lamp --preset zigbee2mqtt")
+		bridge := s.connect(s.user("bridge"), mqtt.V5)
+		ours, theirs := s.connect(s.device("fridge:ours"), mqtt.V5), s.connect(s.device("fridge:theirs"), mqtt.V5)
+		for _, name := range []string{"Küche 1", "cellar"} {
+			s.holds(bridge.publish("zigbee2mqtt/"+name, `{"lux": 1}`, true), "the bridge publishes")
+		}
+		s.hasReadings("lamp:cellar", "lux", 1)
+		s.said("group create acme")
+		s.said("group add acme fridge:ours lamp:Kuche_1-2da14dd0")
+		customer := s.connect(s.key("--role PD_STANDARD_APP --group acme"), mqtt.V5)
+		s.holds(customer.subscribe("#"), "the key subscribes")
+		for _, c := range []*connection{theirs, ours} {
+			s.holds(c.publish("iot-2/evt/status/fmt/json", "{}", false), "a fridge publishes")
+		}
+		for _, topic := range []string{"zigbee2mqtt/bridge/devices", "zigbee2mqtt/cellar/set", "notes", "zigbee2mqtt/Küche 1/set"} {
+			s.holds(bridge.publish(topic, "[]", false), "the bridge publishes")
+		}
+		got := slices.DeleteFunc(customer.until("zigbee2mqtt/Küche 1/set"), func(topic string) bool { return topic == "iot-2/type/fridge/id/ours/mon" })
+		want := []string{"zigbee2mqtt/Küche 1", "iot-2/type/fridge/id/ours/evt/status/fmt/json", "zigbee2mqtt/Küche 1/set"}
+		s.holds(slices.Equal(got, want), fmt.Sprint("the key gets its group's messages alone: ", got))
+		s.holds(!customer.publish("zigbee2mqtt/Küche 1/set", "{}", false), "the key publishes nothing")
+	})
+}
+
+func TestUserWithoutRulesFollowsTheOrganisation(t *testing.T) {
+	t.Parallel()
+	eachProfile(t, func(s site) {
+		anna := s.connect(s.user("anna"), mqtt.V5)
+		s.made("user create admin --rule", "allow write #")
+		may := func(want string) {
+			s.T.Helper()
+			s.Await("anna may publish on these alone: "+want, func() bool {
+				topics := []string{"home/anna/x", "home/bob/x", "locks/door"}
+				allowed := slices.DeleteFunc(topics, func(topic string) bool { return !anna.publish(topic, "1", false) })
+				return strings.Join(allowed, " ") == want
+			})
+		}
+		may("home/anna/x home/bob/x locks/door")
+		s.made("org rules", "deny write locks/#")
+		may("home/anna/x home/bob/x")
+		s.made("org rules", "allow write home/%u/#")
+		may("home/anna/x")
+		s.API.Call(http.MethodPatch, "/orgs/"+s.Org+"/rules", map[string]any{"rules": []any{}}, nil)
+		may("")
+		s.Typed("explain may user:admin publish locks/door", "allowed by rule 1 of the user")
+	})
+}
+
+func TestEachFirstSettingCanBeChanged(t *testing.T) {
+	t.Parallel()
+	eachProfile(t, func(s site) {
+		s.said("org set --watson=false --hemtjanst=false")
+		s.Typed("user create hue --role provider", "org set --hemtjanst")
+		s.said("type create old --events iot-2/old/{device}")
+		s.Typed("org set --watson", "change the mapping of the type old first")
+		s.said("type delete old --yes")
+
+		s.Typed("org set --watson --hemtjanst", `conventions: +on\nOwn topics: +on\nHemtjänst: +version 1`)
+		s.Typed("type create old --events iot-2/old/{device}", "among the standard topics")
+		hue := s.made("user create hue --role provider")
+		provider := s.connect(fixture.Account{Client: "hue", User: hue.Username, Password: hue.Password}, mqtt.V5)
+		s.holds(provider.publish("current/hue/lamp/on", "1", false), "a provider publishes")
+		s.holds(!s.connect(s.user("other"), mqtt.V5).publish("current/hue/lamp/on", "0", false), "a user without a role stays out of the home")
+		s.Typed("org set --hemtjanst=false", "while the user hue has a role")
+		s.said("user delete hue --yes")
+		s.Typed("org set --hemtjanst=false --own-topics=false", "while there is the MQTT user other")
+		s.said("user delete other --yes")
+		s.said("type delete hemtjanst --yes")
+		s.Typed("org set --hemtjanst=false --own-topics=false", `Own topics: +off`)
+		s.holds(!s.connect(s.key("--role PD_STANDARD_APP"), mqtt.V5).publish("free", "1", false), "only the standard topics are left")
+		s.Typed("audit list --action org.topics", "org.topics")
+	})
+}
+
+func TestSharedUserDisplacesNoOwnCredential(t *testing.T) {
+	t.Parallel()
+	eachProfile(t, func(s site) {
+		s.said("type create plug --preset tasmota")
+		plugs, own, unused := s.connect(s.user("plugs"), mqtt.V5), s.user("kettle"), s.user("spare")
+		s.holds(s.connect(own, mqtt.V5).publish("tele/kettle/SENSOR", `{"Power": 1}`, false), "the own user publishes")
+		s.holds(s.connect(s.device("plug:oven"), mqtt.V5).publish("iot-2/evt/status/fmt/json", `{"Power": 1}`, false), "the token publishes")
+		for _, id := range []string{"kettle", "oven", "last"} {
+			plugs.publish("tele/"+id+"/SENSOR", `{"Power": 99}`, false)
+		}
+		s.hasReadings("plug:last", "Power", 99)
+		s.hasReadings("plug:kettle", "Power", 1)
+		s.hasReadings("plug:oven", "Power", 1)
+
+		s.said("device rotate plug:kettle")
+		s.holds(s.connect(own, mqtt.V5) == nil, "the old password ends")
+		s.holds(strings.Contains(s.said("device create plug:spare"), "iot-2/evt/status"), "the printed topic is one that it may use")
+		s.said("device delete plug:spare --yes")
+		s.holds(s.connect(unused, mqtt.V5) == nil, "a user that never published is disabled with its device")
+		s.holds(strings.Contains(s.said("org rules", "allow write news/#"), "plugs"), "a user that loses its default rules is named")
+	})
+}
