@@ -66,7 +66,7 @@ func TestRetainedMessagesDoNotDescribeASuccessor(t *testing.T) {
 	d.Recorded("plug:p", "level", 2)
 	for path, status := range map[string]string{
 		"devices/plug/p": "200", "devices/plug/p/connection": "200", "devices/plug/p/desired-state": "200", "readings/export": "200",
-		"retained": "403", "retained/message?topic=tele/p/INFO1": "403",
+		"retained": "200", "retained/message?topic=tele/p/INFO1": "404",
 	} {
 		if got := getWith(d, hall, path); !strings.HasPrefix(got, status) || oldData.MatchString(got) || strings.Contains(got, "SENSOR2") {
 			t.Errorf("%s: %s", path, got)
