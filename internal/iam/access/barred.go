@@ -3,6 +3,7 @@ package access
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/nameset"
@@ -21,24 +22,30 @@ func (r *Guard) Barred(ctx context.Context, a *Account) (*auth.Barred, error) {
 	return r.BarredIn(ctx, a.Principal.Org)
 }
 
+// A barredList is the cached result of BarredIn. No change announces that a lock has expired, so it has an end of its own.
+type barredList struct {
+	barred auth.Barred
+	until  time.Time // when the first of its locks expires; zero: never
+}
+
 // BarredIn is Barred for an organisation that has mappings.
 func (r *Guard) BarredIn(ctx context.Context, org auth.OrgID) (*auth.Barred, error) {
-	barred, generation := r.barred.Get(org)
-	if barred == nil {
+	list, generation := r.barred.Get(org)
+	if list == nil || !list.until.IsZero() && !r.core.Now().Before(list.until) {
 		var err error
-		barred, err = store.Read(iam.ForOrg(ctx, org), r.core, func(tx *store.Tx) (*auth.Barred, error) { return r.readBarred(ctx, tx, org) })
+		list, err = store.Read(iam.ForOrg(ctx, org), r.core, func(tx *store.Tx) (*barredList, error) { return r.readBarred(ctx, tx, org) })
 		if err != nil {
 			return nil, errs.While("read barred devices", err)
 		}
-		r.barred.Put(org, barred, generation)
+		r.barred.Put(org, list, generation)
 	}
-	if barred.Empty() {
+	if list.barred.Empty() {
 		return nil, nil
 	}
-	return barred, nil
+	return &list.barred, nil
 }
 
-func (r *Guard) readBarred(ctx context.Context, tx *store.Tx, org auth.OrgID) (*auth.Barred, error) {
+func (r *Guard) readBarred(ctx context.Context, tx *store.Tx, org auth.OrgID) (*barredList, error) {
 	const disabled = `SELECT d.type || ':' || d.id FROM device d JOIN device_type t ON t.org = d.org AND t.id = d.type
 		WHERE d.org = $1 AND d.disabled AND t.mapping <> ''`
 	names, err := store.Column[string](ctx, tx, disabled, org)
@@ -51,12 +58,16 @@ func (r *Guard) readBarred(ctx context.Context, tx *store.Tx, org auth.OrgID) (*
 		return nil, err
 	}
 	var types []string
+	var until time.Time
 	for _, l := range all {
+		if !l.Expires.IsZero() && (until.IsZero() || l.Expires.Before(until)) {
+			until = l.Expires
+		}
 		if device, ok := l.Device(); ok {
 			names = append(names, device)
 		} else if l.Kind == records.LockType {
 			types = append(types, l.Target)
 		}
 	}
-	return &auth.Barred{Devices: nameset.Of(names...), Types: slices.Compact(types)}, nil
+	return &barredList{auth.Barred{Devices: nameset.Of(names...), Types: slices.Compact(types)}, until}, nil
 }

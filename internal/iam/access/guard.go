@@ -23,7 +23,7 @@ type Guard struct {
 	members memberCache
 	locks   iam.OrgCache[lockSet]
 	topics  iam.OrgCache[mapping.Table]
-	barred  iam.OrgCache[auth.Barred]
+	barred  iam.OrgCache[barredList]
 
 	schemas iam.OrgCache[eventschema.Spec]
 

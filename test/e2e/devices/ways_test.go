@@ -254,3 +254,19 @@ func TestCommandsFollowTheClientOfADevice(t *testing.T) {
 	s.holds(last.subscribe("end") && app.publish("cmnd/kettle/POWER", "ON", false) && app.publish("end", "1", false), "an application publishes")
 	s.holds(slices.Equal(last.until("end"), []string{"end"}), "a disabled device gets no command")
 }
+
+func TestSharedClientSpeaksAgainWhenALockExpires(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
+	t.Parallel()
+	s := site{fixture.NewEmpty(t, filepath.Join(t.TempDir(), "data"))}
+	s.Org = s.Server.Org
+	s.said("type create plug --preset tasmota")
+	plugs := s.connect(s.user("plugs"), mqtt.V5)
+	publishes := func() bool { return plugs.publish("tele/kettle/SENSOR", reading(1), false) }
+	s.holds(publishes(), "the plug publishes")
+	s.Recorded("plug:kettle", "kw", 1)
+	s.said("lock create principal device:plug:kettle --reason repair --expires 8s")
+	s.Await("the lock holds", func() bool { return !publishes() })
+	s.Await("the lock has expired", publishes)
+	s.Recorded("plug:kettle", "kw", 2)
+}
