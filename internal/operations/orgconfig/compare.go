@@ -162,13 +162,13 @@ func (c *comparison) newChange(e *entry, before *live) *change {
 // limitedSections are those whose items would act on, or tell of, every customer's devices without their groups.
 var limitedSections = []string{"alarm_rules", "automations", "choice", "contacts"}
 
-// omittedLimit returns the field that limits a stored item to groups, if the wanted one names nothing in its place.
+// omittedLimit returns the field that limits a stored item to groups, if the wanted one has neither that nor single devices.
 func omittedLimit(stored, wanted resource.Object) string {
-	namesOthers := slices.ContainsFunc([]string{"device", "devices", "type"}, func(field string) bool {
-		return wanted[field] != nil && !bytes.Equal(wanted[field], stored[field])
-	})
+	if wanted.Has("device") || wanted.Has("devices") {
+		return ""
+	}
 	for _, field := range []string{"group", "groups"} {
-		if stored.Has(field) && wanted[field] == nil && !namesOthers {
+		if stored.Has(field) && wanted[field] == nil {
 			return field
 		}
 	}

@@ -18,6 +18,7 @@ var sections = []resource.Section{{
 	Name: "history", Path: "/recording", Phase: resource.Data, Permission: "org:write",
 	Omit:     strings.Join(retentionFields, " "),
 	Defaults: resource.ObjectOf(map[string]any{"enabled": false}),
+	Kept:     "enabled",
 	Check: func(fields resource.Object) error {
 		if fields.Is("mapped_only") && fields.Has("topics") {
 			return errs.E(errs.Invalid, "give topics or mapped_only, not both")

@@ -38,7 +38,7 @@ func (x *team) roundTrip() {
 	full, bare := x.sample("full.yaml"), x.sample("bare.yaml")
 	const reset = "limits: {}\ndevice_limits: {}\ntopic_rules: []\nany_client_id: no\npolicies: {}\nnetwork: {}\ntunnel_policy: {}\n"
 	before := emptyDump
-	for _, step := range []struct{ file, dump string }{{full, full}, {bare + reset, bare}, {full, full}, {reset + "history: {}", emptyDump}} {
+	for _, step := range []struct{ file, dump string }{{full, full}, {bare + reset, bare}, {full, full}, {reset + "history: {enabled: false}", emptyDump}} {
 		x.write(step.file)
 		x.run("diff --prune -f fleet.yaml", different, "to create")
 		x.wantDump(before)
@@ -133,7 +133,7 @@ func TestResetsAreShown(t *testing.T) {
 	x := newTeam(t)
 	x.write("any_client_id: true\nhistory: {enabled: true}\nalarm_rules: [{name: hot, channel: celsius, above: 90}]")
 	x.run("apply -f fleet.yaml", success, "")
-	x.write("any_client_id: false\nhistory: {}")
+	x.write("any_client_id: false\nhistory: {enabled: false}")
 	x.run("diff -f fleet.yaml", different, `(?s)\+ enabled: false\n +! 1 alarm rule would get no more readings.*- true\n +\+ false\n`)
 }
 
