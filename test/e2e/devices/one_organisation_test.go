@@ -315,3 +315,10 @@ func TestSharedUserDisplacesNoOwnCredential(t *testing.T) {
 		s.holds(strings.Contains(s.said("org rules", "allow write news/#"), "plugs"), "a user that loses its default rules is named")
 	})
 }
+
+func TestUserWithoutRoleWritesNoValuesOfVersion0(t *testing.T) {
+	t.Parallel()
+	s := site{fixture.NewEmpty(t, filepath.Join(t.TempDir(), "data"))}
+	s.Org = s.made("org create Home --profile home --v0").ID
+	s.holds(!s.connect(s.user("plugs"), mqtt.V5).publish("light/hall/on/get", "0", true), "the value is refused")
+}

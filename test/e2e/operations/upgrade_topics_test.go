@@ -73,9 +73,7 @@ func seedOrg(api *server.API, profile string, seed uint64) *seededOrg {
 	}
 	o.seedUsers(profile)
 	o.post("/groups", fields{"id": "acme"})
-	for _, device := range []string{"bare/b1", "meter/m1"} {
-		api.Call(http.MethodPut, o.path+"/groups/acme/devices/"+device, nil, nil)
-	}
+	api.Call(http.MethodPatch, o.path+"/groups/acme/devices", fields{"add": []fields{{"type": "bare", "id": "b1"}, {"type": "meter", "id": "m1"}}}, nil)
 	for _, role := range []string{"PD_STANDARD_APP", "PD_VISUALIZATION_APP", "PD_DATA_PROCESSOR_APP", "viewer"} {
 		key := fields{"role": role}
 		if o.random.IntN(2) == 0 {

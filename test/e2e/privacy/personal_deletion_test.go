@@ -152,6 +152,19 @@ func TestDeletionSurvivesAKillAndAFullDisk(t *testing.T) {
 	checkAnnIsGone(d, before.Checkpoint)
 }
 
+func TestAlertOfALeaverOutlastsTheirAccount(t *testing.T) {
+	t.Parallel()
+	mail := mailbox.New(t, mailbox.Options{})
+	d := fixture.NewFleet(t, "--config", mail.Config(t))
+	ann, _ := joinByMail(d, mail)
+	require.OK(t, ann.Do(t.Context(), http.MethodPost, "/orgs/"+d.Org+"/devices", map[string]string{"type": "sensor", "id": "hers"}, nil))
+	d.Typed("person delete --yes "+annsAddress, "deleted person")
+	d.Await("the erasure is complete", func() bool {
+		return !strings.Contains(d.Answer(http.MethodGet, "/api/v1/audit?org="+d.Org, "", "Authorization", "Bearer "+d.API.Token()), annsAddress)
+	})
+	d.Typed("alert list --json", "These still work: .*sensor:hers")
+}
+
 // What a deleted person did can still be listed, reported, backed up and read with new keys.
 func TestLifeAfterADeletion(t *testing.T) {
 	t.Parallel()
