@@ -50,6 +50,9 @@ func (m Mapping) Shared() bool {
 
 // Adopts reports whether the type's retained messages always register devices.
 func (m Mapping) Adopts() bool {
+	if m.Preset == "" { // it is asked for every message
+		return false
+	}
 	preset, _ := PresetNamed(m.Preset)
 	return preset.Adopts
 }
