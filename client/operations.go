@@ -3273,7 +3273,7 @@ func (c *Client) ListReadings(ctx context.Context, org string, q ListReadingsQue
 type ListReceiversQuery struct {
 	Limit int64  // The maximum number of results.
 	After string // The next value of the previous page; absent for the first.
-	Topic string // One topic, without wildcards. In an iot-2 organisation, as an application writes it.
+	Topic string // One topic, without wildcards. On the standard topics, as an application writes it.
 }
 
 // ListReceivers: list the subscriptions that match a topic, and what each would get.

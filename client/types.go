@@ -1220,7 +1220,7 @@ type DefaultOrg struct {
 
 // DefaultOrgChoice is as the API has it.
 type DefaultOrgChoice struct {
-	Org string `json:"org"` // The id of a plain or home organisation; empty for none.
+	Org string `json:"org"` // The id of an organisation; empty for none.
 }
 
 // DeletedAccount is as the API has it.
@@ -1490,9 +1490,9 @@ type DeviceWithToken struct {
 	StatedMetadata string         `json:"stated_metadata,omitzero"` // The owner's metadata as JSON, if the device has reported other. Conditions see this.
 	Through        string         `json:"through,omitzero"`         // The client that has last published for it, as kind:id, if that was not the device or its gateway.
 	Token          string         `json:"token"`                    // Shown this once; the server keeps a hash only.
-	Topic          string         `json:"topic,omitzero"`           // In a plain or home organisation: a topic for its events, if its type's mapping gives one.
+	Topic          string         `json:"topic,omitzero"`           // With own topics: a topic for its events, if its type's mapping gives one.
 	Type           string         `json:"type"`
-	Username       string         `json:"username,omitzero"` // In a plain or home organisation: the MQTT user name with which any client identifier works.
+	Username       string         `json:"username,omitzero"` // With own topics: the MQTT user name with which any client identifier works.
 	Value          any            `json:"value,omitzero"`    // Only in a list that is sorted by a channel: its latest number, or the start of its text.
 	Warning        string         `json:"warning,omitzero"`  // Not in lists: the side effects of a change, such as other groups, or why a gateway does not act for a device.
 }
@@ -3106,7 +3106,7 @@ type MQTTClient struct {
 
 // MQTTSubscription is as the API has it.
 type MQTTSubscription struct {
-	Filter            string `json:"filter"`              // Without $share. In an iot-2 organisation, a device's filters include its type and id.
+	Filter            string `json:"filter"`              // Without $share. On the standard topics, a device's filters include its type and id.
 	Group             string `json:"group,omitzero"`      // The group of a shared subscription. Each principal has its own groups.
 	Identifier        int64  `json:"identifier,omitzero"` // The subscription identifier of MQTT 5.
 	NoLocal           bool   `json:"no_local"`            // The client does not get its own messages.

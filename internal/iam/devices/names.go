@@ -14,8 +14,8 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// CheckNewID refuses an id that could be mistaken for the
-// name of another client. Clients sign in as ID or as TYPE:ID, so no device's ID may be another's TYPE:ID.
+// CheckNewID refuses an id that could be mistaken for the name of another client.
+// Clients sign in as ID or as TYPE:ID, so no device's ID may be another's TYPE:ID.
 func CheckNewID(ctx context.Context, tx *store.Tx, d records.Device) error {
 	if err := checkIDForm(d); err != nil {
 		return err

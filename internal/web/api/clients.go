@@ -89,7 +89,7 @@ func (s *server) disconnectClient(ctx context.Context, actor iam.Actor, in *inOr
 
 // MQTTSubscription is one topic filter of a client.
 type MQTTSubscription struct {
-	Filter            string `json:"filter" doc:"Without $share. In an iot-2 organisation, a device's filters include its type and id."`
+	Filter            string `json:"filter" doc:"Without $share. On the standard topics, a device's filters include its type and id."`
 	Group             string `json:"group,omitempty" doc:"The group of a shared subscription. Each principal has its own groups."`
 	QoS               int64  `json:"qos"`
 	NoLocal           bool   `json:"no_local" doc:"The client does not get its own messages."`
@@ -220,7 +220,7 @@ func (s *server) getClient(ctx context.Context, actor iam.Actor, in *struct {
 func (s *server) listReceivers(ctx context.Context, actor iam.Actor, in *struct {
 	InOrg
 	InPage
-	Topic string `query:"topic" maxLength:"65535" doc:"One topic, without wildcards. In an iot-2 organisation, as an application writes it."`
+	Topic string `query:"topic" maxLength:"65535" doc:"One topic, without wildcards. On the standard topics, as an application writes it."`
 }) (*body[TopicReceivers], error) {
 	found, err := s.Broker.Receivers(ctx, actor, in.org(), in.Topic, in.page())
 	if err != nil {

@@ -75,8 +75,8 @@ type DeviceWithToken struct {
 	Device
 	Token string `json:"token" doc:"Shown this once; the server keeps a hash only."`
 
-	Username string `json:"username,omitempty" doc:"In a plain or home organisation: the MQTT user name with which any client identifier works."`
-	Topic    string `json:"topic,omitempty" doc:"In a plain or home organisation: a topic for its events, if its type's mapping gives one."`
+	Username string `json:"username,omitempty" doc:"With own topics: the MQTT user name with which any client identifier works."`
+	Topic    string `json:"topic,omitempty" doc:"With own topics: a topic for its events, if its type's mapping gives one."`
 }
 
 // Token is a new secret of something that exists.

@@ -206,7 +206,7 @@ type DefaultOrg struct {
 
 // DefaultOrgChoice names the new default organisation.
 type DefaultOrgChoice struct {
-	Org string `json:"org" maxLength:"6" doc:"The id of a plain or home organisation; empty for none."`
+	Org string `json:"org" maxLength:"6" doc:"The id of an organisation; empty for none."`
 }
 
 func (s *server) getDefaultOrg(ctx context.Context, actor iam.Actor, _ *struct{}) (*body[DefaultOrg], error) {
