@@ -3240,10 +3240,11 @@ type ListReadingsQuery struct {
 	Channel      string    // The channel.
 	Since        time.Time // Default: 24 hours before until for a query, and the first reading for an export.
 	Until        time.Time // Not included. Default: up to the latest reading.
-	Step         int64     // Aggregate by this many seconds, counted from 1970 in UTC. 0: the readings themselves.
+	Step         int64     // Aggregate by this many seconds, counted from 1970 in UTC, and cut to the period.
 	Zone         string    // A time zone such as Europe/Berlin or +05:30. Steps then follow its clocks, and weeks start on Monday.
-	CalendarStep string    // In place of step: the months of the zone, or of UTC. The first and the last are cut to the period.
-	Average      string    // time: by how long each reading held, in steps cut to the period. Default: readings.
+	CalendarStep string    // In place of step: the months of the zone, or of UTC.
+	Figure       string    // Default: the average with a step, else the readings. Without a step, of the period.
+	Average      string    // time, the default: by how long each reading held. readings: each counts alike.
 }
 
 // ListReadings: query the readings of a channel, or their aggregates.
@@ -3269,6 +3270,9 @@ func (c *Client) ListReadings(ctx context.Context, org string, q ListReadingsQue
 	}
 	if q.CalendarStep != "" {
 		v.Set("calendar_step", q.CalendarStep)
+	}
+	if q.Figure != "" {
+		v.Set("figure", q.Figure)
 	}
 	if q.Average != "" {
 		v.Set("average", q.Average)

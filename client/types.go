@@ -671,10 +671,22 @@ type CertificatesRegistered struct {
 
 // Channel is as the API has it.
 type Channel struct {
-	Channel string  `json:"channel"`
-	Device  string  `json:"device"` // TYPE:ID, or a topic.
-	Last    Reading `json:"last,omitzero"`
-	Unit    string  `json:"unit,omitzero"` // If the events name one, as those of the edge agent do.
+	Channel     string             `json:"channel"`
+	Description ChannelDescription `json:"description,omitzero"` // Only in the list of one device.
+	Device      string             `json:"device"`               // TYPE:ID, or a topic.
+	Last        Reading            `json:"last,omitzero"`
+	Unit        string             `json:"unit,omitzero"` // If the events name one, as those of the edge agent do.
+}
+
+// ChannelDescription is as the API has it.
+type ChannelDescription struct {
+	Doubt          string `json:"doubt,omitzero"` // How the readings contradict the kind.
+	Kind           string `json:"kind"`           // number, counter, amount, state, event or text.
+	KindAssumed    bool   `json:"kind_assumed,omitzero"`
+	Reports        string `json:"reports,omitzero"` // on-change, or an interval such as 15m.
+	ReportsAssumed bool   `json:"reports_assumed,omitzero"`
+	SuggestedKind  string `json:"suggested_kind,omitzero"` // The kind that the readings fit, if there is a doubt.
+	Text           string `json:"text"`                    // All of it in words.
 }
 
 // ChannelDisplay is as the API has it.
@@ -4200,14 +4212,16 @@ type Reader struct {
 // Reading is as the API has it.
 type Reading struct {
 	Count     int64     `json:"count,omitzero"`
+	Covered   *float64  `json:"covered,omitzero"`   // Only if the figure stands for a part of its step: that share, from 0 to 1.
 	Digits    string    `json:"digits,omitzero"`    // The value again if it is a whole number from 2^53 to 2^64, which many JSON readers round.
+	Doubtful  bool      `json:"doubtful,omitzero"`  // The readings do not determine the consumption. A warning says why.
 	Empty     bool      `json:"empty,omitzero"`     // The reading is a text without characters.
-	Estimated bool      `json:"estimated,omitzero"` // The average by time is made from stored aggregates, within which readings count alike.
+	Estimated bool      `json:"estimated,omitzero"` // An average is made from stored aggregates, or a consumption is apportioned from a longer time without readings.
 	Max       float64   `json:"max,omitzero"`
 	Min       float64   `json:"min,omitzero"`
 	Text      string    `json:"text,omitzero"`
 	Time      time.Time `json:"time"`
-	Value     float64   `json:"value,omitzero"` // The number, or the average of the step. Booleans are 0 and 1.
+	Value     float64   `json:"value,omitzero"` // The number, or the figure of the step. Booleans are 0 and 1.
 }
 
 // ReadingImport is as the API has it.

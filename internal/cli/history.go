@@ -107,18 +107,29 @@ func historyList(e *env) *cobra.Command {
 	return e.withOrg(c, func(ctx context.Context, r *remote, a []string) error {
 		q.Device = first(a...)
 		head := []string{"DEVICE", "CHANNEL", "LATEST", "AT"}
+		if q.Device != "" {
+			head = append(head, "MEANING")
+		}
 		found := listOf(r.apiWith(explicit{"limit": 0, "after": after}).ListChannels(ctx, r.org, q))
 		return found.printPage(e, head, func(x client.Channel) []string {
 			if x.Last.Time.IsZero() {
-				return []string{x.Device, x.Channel, "", ""}
+				return []string{x.Device, x.Channel, "", "", channelMeaning(x.Description)}[:len(head)]
 			}
 			latest := readingValue(x.Last)
 			if x.Unit != "" && x.Last.Text == "" {
 				latest += " " + x.Unit
 			}
-			return []string{x.Device, x.Channel, latest, readingTime(x.Last)}
+			return []string{x.Device, x.Channel, latest, readingTime(x.Last), channelMeaning(x.Description)}[:len(head)]
 		})
 	})
+}
+
+// channelMeaning returns a channel's description, and asks about it if the readings contradict it.
+func channelMeaning(d client.ChannelDescription) string {
+	if d.Doubt == "" {
+		return d.Text
+	}
+	return d.Text + "; " + d.Doubt + ": --kind " + d.SuggestedKind + "?"
 }
 
 func historyExport(e *env) *cobra.Command {

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -44,13 +45,15 @@ func (s *stepFlag) isSet() bool { return s.month || s.seconds > 0 }
 func historyQuery(e *env) *cobra.Command {
 	var p period
 	var step stepFlag
-	var average string
+	var average, figure string
 	c := newCommand("query DEVICE CHANNEL", "Show the readings of a channel", args(2, 2))
 	c.Example = "  keepmq history query sensor-1 celsius --since 24h --step 5m\n" +
-		"  keepmq history query meter-7 kw --since 2026-01-01 --step month --average time"
+		"  keepmq history query meter-7 kw --since 2026-01-01 --step month\n" +
+		"  keepmq history query meter-7 kwh --since 30d --step 1d --figure consumption"
 	p.flags(c)
 	c.Flags().Var(&step, "step", "aggregate by this much time, such as 5m or 1d, or by calendar month with: month")
-	c.Flags().StringVar(&average, "average", "readings", "readings: each counts alike; time: each counts for as long as it held, as in dashboards")
+	c.Flags().StringVar(&figure, "figure", "", "average, sum or consumption: of each step, or else of the whole period (default: the average with a step)")
+	c.Flags().StringVar(&average, "average", "", "time: each reading counts for as long as it held; readings: each counts alike (default: time)")
 	return withRun(c, func(ctx context.Context, a []string) error {
 		if step.seconds > maxStep {
 			return usage(c, "--step: the longest step is 366d")
@@ -63,43 +66,57 @@ func historyQuery(e *env) *cobra.Command {
 		if step.month {
 			q.CalendarStep = "month"
 		}
-		switch strings.ToLower(average) {
-		case "readings":
-		case "time":
-			q.Average = "time"
-		default:
+		q.Average, q.Figure = strings.ToLower(average), strings.ToLower(figure)
+		if !slices.Contains([]string{"", "readings", "time"}, q.Average) {
 			return usage(c, "--average: write readings or time")
 		}
-		if q.Average != "" && !step.isSet() {
-			return usage(c, "--average time needs a --step, such as 1d or month")
+		if !slices.Contains([]string{"", "average", "sum", "consumption"}, q.Figure) {
+			return usage(c, "--figure: write average, sum or consumption")
+		}
+		if q.Figure == "" && (step.isSet() || q.Average == "time") {
+			figure = "average"
 		}
 		r, err := e.inOrg(ctx)
 		if err != nil {
 			return err
 		}
 		e.noteEnd(p.until)
-		head, row := readingColumns(p, step.isSet(), q.Average != "")
+		head, row := readingColumns(p, strings.ToLower(figure))
 		return listOf(r.api().ListReadings(ctx, r.org, q)).print(e, head, row)
 	})
 }
 
-// readingColumns returns the table for readings, or for aggregates whose averages may be by time.
-func readingColumns(p period, aggregates, byTime bool) (head []string, row func(client.Reading) []string) {
+// readingColumns returns the table for a figure, or with "" for single readings.
+func readingColumns(p period, figure string) (head []string, row func(client.Reading) []string) {
 	when := func(x client.Reading) string { return clockTime(x.Time.In(p.zone.location())) }
-	if !aggregates {
+	switch figure {
+	case "":
 		return []string{"TIME", "VALUE"}, func(x client.Reading) []string { return []string{when(x), readingValue(x)} }
+	case "consumption":
+		return []string{"TIME", "CONSUMPTION", "NOTE"}, func(x client.Reading) []string { return []string{when(x), readingValue(x), figureNote(x)} }
 	}
-	head = []string{"TIME", "AVERAGE", "MIN", "MAX", "READINGS"}
-	if byTime {
-		head = append(head, "ESTIMATED")
+	value := readingAverage
+	if figure == "sum" {
+		value = readingValue
 	}
-	return head, func(x client.Reading) []string {
-		cells := []string{when(x), readingAverage(x), decimal(x.Min, -1), decimal(x.Max, -1), itoa(x.Count), ""}
-		if x.Estimated {
-			cells[len(cells)-1] = "yes"
-		}
-		return cells[:len(head)]
+	return []string{"TIME", strings.ToUpper(figure), "MIN", "MAX", "READINGS", "NOTE"}, func(x client.Reading) []string {
+		return []string{when(x), value(x), decimal(x.Min, -1), decimal(x.Max, -1), itoa(x.Count), figureNote(x)}
 	}
+}
+
+// figureNote says what a figure does not know.
+func figureNote(x client.Reading) string {
+	var notes []string
+	if x.Covered != nil {
+		notes = append(notes, "covers "+decimal(math.Round(*x.Covered*1000)/10, -1)+"%")
+	}
+	if x.Estimated {
+		notes = append(notes, "estimated")
+	}
+	if x.Doubtful {
+		notes = append(notes, "doubtful")
+	}
+	return strings.Join(notes, ", ")
 }
 
 func historyDelete(e *env) *cobra.Command {

@@ -83,6 +83,12 @@ func IsMomentary(name string) bool {
 	return IsKnown(name) && !slices.Contains(counted, definitionOf(name).quantity)
 }
 
+// IsEnergy reports whether a unit is one of energy, such as kWh.
+func IsEnergy(name string) bool { return strings.HasSuffix(definitionOf(name).quantity, "energy") }
+
+// IsTemperature reports whether a unit is one whose 0 is a value like any other.
+func IsTemperature(name string) bool { return definitionOf(name).quantity == "temperature" }
+
 // A Conversion turns numbers in one unit into another. The zero value changes nothing.
 type Conversion struct{ from, to definition }
 

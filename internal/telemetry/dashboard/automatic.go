@@ -10,6 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/telemetry/figure"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -178,27 +179,10 @@ func (v *View) chosenChannels(ctx context.Context) ([]history.Channel, map[tsdb.
 	return append(labelled, rest...), displays, err
 }
 
-// isState reports whether a channel holds states rather than amounts: texts, named values, or only 0 and 1 in the last week.
+// isState reports whether a channel is better shown as a timeline than as a plot.
 func (v *View) isState(ctx context.Context, c history.Channel, display history.Display) (bool, error) {
-	if kind := display.Kind(); kind != "" {
-		return kind == reading.KindState || kind == reading.KindText, nil
-	}
-	if len(display.States) > 0 {
-		return true, nil
-	}
-	last, err := c.Last(ctx)
-	if err != nil || last == nil {
-		return false, err
-	}
-	if last.Count == 0 {
-		return true, nil
-	}
-	isAmount := func(p tsdb.Point) bool { return p.Min != 0 && p.Min != 1 || p.Max != 0 && p.Max != 1 }
-	if display.Unit != "" || isAmount(*last) {
-		return false, nil
-	}
-	hours, err := c.Query(ctx, last.At().AddDate(0, 0, -7), last.At().Add(time.Second), time.Hour, "")
-	return !slices.ContainsFunc(hours, isAmount), err
+	d, err := figure.Describe(ctx, c, display)
+	return d.Kind == reading.KindState || d.Kind == reading.KindText || d.Kind == reading.KindEvent, err
 }
 
 // fillRows sets the widths of panels so that they fill even rows of up to perRow each, which must be at most 4.

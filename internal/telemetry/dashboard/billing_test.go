@@ -16,6 +16,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/base/zones"
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/telemetry/figure"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -91,7 +92,7 @@ func TestATotalCoversExactlyItsPeriod(t *testing.T) {
 	}
 	w.meter("used", "kWh")
 	w.reports("used", amounts)
-	for i := range fewMeters + 1 { // so many are not read in detail
+	for i := range figure.FewMeters + 1 { // so many are not read in detail
 		w.fridge(fmt.Sprint("m", i))
 		var readings []tsdb.Reading
 		for _, s := range hourly(dayOf(7, 1), dayOf(13, 1), 500) {
@@ -116,11 +117,11 @@ func TestATotalCoversExactlyItsPeriod(t *testing.T) {
 			w.near(c.Previous.Total, period.From.Sub(shiftOf(period.From, period.To)(period.From, -1)).Hours(), period, step, "previous")
 			w.near(sumOf(w.download(period, bars)["Total (kWh)"]), want, period, step, "download")
 			if !period.Sliding {
-				w.near(w.during(period, barsOf("fridge", step)).Consumption.Sum.Total, (fewMeters+1)*want, period, step, "fleet")
+				w.near(w.during(period, barsOf("fridge", step)).Consumption.Sum.Total, (figure.FewMeters+1)*want, period, step, "fleet")
 			}
 			for _, combine := range []string{"", Sum} {
 				sums := Panel{Kind: KindSeries, Step: step, PerStep: Sum, Sources: []PanelSource{{Type: "used", Channel: "power", Combine: combine}}}
-				w.near(w.during(period, sums).Lines[0].figure().values[0], want, period, step, "sums")
+				w.near(w.during(period, sums).Lines[0].summary().values[0], want, period, step, "sums")
 			}
 		}
 	}
@@ -385,9 +386,11 @@ func heldMean(samples []sample, p Period) (mean float64) {
 	return mean
 }
 
-func (w *world) querySteps(source string, q history.StepQuery) []tsdb.Point {
-	reader := require.Value(w.History.Reader(w.t.Context(), w.owner, w.org))
-	return require.Value(require.Value(reader.Channel(w.t.Context(), source, "power")).QuerySteps(w.t.Context(), q))
+func (w *world) querySteps(source string, q figure.Query) []figure.Figure {
+	ctx := w.t.Context()
+	channel := require.Value(require.Value(w.History.Reader(ctx, w.owner, w.org)).Channel(ctx, source, "power"))
+	display := require.Value(channel.Display(ctx))
+	return require.Value(figure.Of(ctx, channel, figure.Stated(display.Meaning, display.Unit), q, w.Now()))
 }
 
 // The meters are read monthly, daily and unevenly. All get corrections, and one gets a new unit.
@@ -452,8 +455,8 @@ func TestAPeriodHasOneFigureEverywhere(t *testing.T) {
 				w.near(sumOf(w.download(period, p)[line.Name+" (kW)"]), mean, seed, month, "download", i)
 				w.near(sumOf(columnsOf(report.Parts[1+i].CSV)[line.Name+" (kW)"]), mean, seed, month, "report", i)
 			}
-			q := history.StepQuery{From: dayOf(9, 1), To: dayOf(12, 1), Months: true, Zone: "Europe/Berlin", ByTime: true}
-			w.near(w.querySteps("load:1", q)[month-9].WeightedMean(), mean, seed, month, "query")
+			q := figure.Query{From: dayOf(9, 1), To: dayOf(12, 1), Months: true, Zone: "Europe/Berlin"}
+			w.near(w.querySteps("load:1", q)[month-9].Average, mean, seed, month, "query")
 		}
 
 		require.OK(t, w.History.Store.Expire(ctx, w.org, tsdb.Retention{Raw: 1, Minutes: 900, Hours: 900, Days: 900}, w.Now()))
@@ -479,9 +482,9 @@ func TestEachTypeHoldsItsValuesAsItStates(t *testing.T) {
 	c := w.during(day, p)
 	w.equal([]any{means(c.Lines[0]), means(c.Lines[1])}, "[[20] [5]]")
 	p.Sources[0].Combine = Sum
-	w.equal(means(w.during(day, p).Lines[0]), "[25]")
-	q := history.StepQuery{From: day.From, To: day.To, Step: oneDay, Zone: "Europe/Berlin", ByTime: true}
-	w.equal(w.querySteps("valve:1", q)[0].WeightedMean(), "5")
+	w.near(w.during(day, p).Lines[0].Points[0].Mean(), 5+20*8.0/1440) // the pump counts for its eight minutes
+	q := figure.Query{From: day.From, To: day.To, Step: oneDay, Zone: "Europe/Berlin"}
+	w.equal(w.querySteps("valve:1", q)[0].Average, "5")
 }
 
 func TestSparseReadingsStayInTheExport(t *testing.T) {
@@ -501,6 +504,6 @@ func TestSparseReadingsStayInTheExport(t *testing.T) {
 		require.OK(t, w.History.Store.Expire(ctx, w.org, keep, dayOf(5, 1)))
 		w.equal(export(), "[9000.5 9250 9500 9750]")
 		w.replace("flat", typed) // importing them again adds nothing
-		w.equal(w.querySteps("flat:1", history.StepQuery{From: dayOf(0, 1), To: dayOf(1, 20), Months: true})[0].Count, "1")
+		w.equal(w.querySteps("flat:1", figure.Query{From: dayOf(0, 1), To: dayOf(1, 20), Months: true})[0].Readings, "1")
 	}
 }

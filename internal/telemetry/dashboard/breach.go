@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/telemetry/figure"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -42,7 +43,7 @@ func (t *total) bounds(how string) (value, lowest, highest float64) {
 	if how == Mean {
 		share = float64(t.count)
 	}
-	return tidy(t.sum / share), tidy(t.sumOfLowest / share), tidy(t.sumOfHighest / share)
+	return figure.Tidy(t.sum / share), figure.Tidy(t.sumOfLowest / share), figure.Tidy(t.sumOfHighest / share)
 }
 
 // showCombinedBreaches is showBreaches for a sum or an average. Where the line may have breached a threshold,
@@ -54,7 +55,7 @@ func (l *loader) showCombinedBreaches(ctx context.Context, c *Content, line *Lin
 	doubtful := map[int]*tsdb.Point{}
 	from, to := never, int64(0)
 	for i := range line.Points {
-		step := past.index(line.Points[i].Time)
+		step := past.Index(line.Points[i].Time)
 		if value, lowest, highest := past.totals[step].bounds(line.combine); c.worst(value, lowest, highest) != value {
 			doubtful[step] = &line.Points[i]
 			from, to = min(from, past.Edges[step]), past.Edges[step+1]
@@ -70,7 +71,7 @@ func (l *loader) showCombinedBreaches(ctx context.Context, c *Content, line *Lin
 	closer = cmp.Or(closer, past)
 	each := func(fn func(shown *tsdb.Point, value, lowest, highest float64)) {
 		for i := range closer.totals {
-			if shown := doubtful[past.index(closer.Edges[i])]; shown != nil && closer.reported[i] {
+			if shown := doubtful[past.Index(closer.Edges[i])]; shown != nil && closer.reported[i] {
 				value, lowest, highest := closer.totals[i].bounds(line.combine)
 				fn(shown, value, lowest, highest)
 			}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/telemetry/figure"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -31,7 +32,7 @@ func (t *total) add(p *tsdb.Point) {
 
 // point returns the result at a time. There must be at least one device.
 func (t *total) point(how string, at int64) tsdb.Point {
-	v := tidy(t.sum)
+	v := figure.Tidy(t.sum)
 	switch how {
 	case Mean:
 		v = t.sum / float64(t.count)
@@ -50,15 +51,14 @@ const maxRanked = 100
 
 // A summary is the latest readings of one channel of many devices.
 type summary struct {
-	total                 // of the numbers of those that still report
-	devices     int       // that have the channel
-	texts       int       // of those, whose latest reading is no number
-	first       tsdb.Name // by source
-	newest      int64
-	onChange    bool            // a type states that
-	silences    []int64         // the different results of statedSilence for their types, in rising order
-	top, bottom []tsdb.Latest   // the best first
-	ownUnits    map[string]bool // that the devices with numbers have
+	total                  // of the numbers of those that still report
+	devices      int       // that have the channel
+	texts        int       // of those, whose latest reading is no number
+	first        tsdb.Name // by source
+	newest       int64
+	descriptions []figure.Description // the different ones that are stated for the devices
+	top, bottom  []tsdb.Latest        // the best first
+	ownUnits     map[string]bool      // that the devices with numbers have
 
 	laterChange *history.UnitChange // one of the numbers is from before it; or nil
 }

@@ -6,23 +6,24 @@ import (
 	"slices"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/figure"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
 // A combinedSeries has the total of a fleet in each step. A device counts with its last earlier value
 // until it is silent, so that a sum does not dip between its reports.
 type combinedSeries struct {
-	shares []stepShares
-	sampler
+	Steps
+	weighted bool // the points are averages by time
 	totals   []total
-	reported []bool // some device has a reading in the step
+	byTime   []figure.Combination
+	reported []bool // some device has a reading in the step, or is quiet on purpose
 
+	estimated    bool // some last value is estimated
+	approximate  bool // some time-weighted average is approximate
 	earlierUnits unitNotes
 }
-
-// weighedInFleet is roughly how many readings are read, over all devices of a line, for their time-weighted averages.
-const weighedInFleet = 2_000_000
 
 // A pastKey tells apart the series of one fleet.
 type pastKey struct {
@@ -38,14 +39,12 @@ func (l *loader) fillCombinedPast(ctx context.Context, c *Content, line *Line) e
 	if past == nil {
 		return err
 	}
-	var fewest int
-	line.Points, fewest = past.result(line.combine)
-	line.MaxGap = maxGap(line.Points, line.Steps.Length.Milliseconds())
-	if fewest < f.devices && line.combine == Sum && c.Kind == KindSeries && line.perStep != Sum {
-		c.notePast("at times the sum lacks up to %s of %s devices, which were silent", grouped(f.devices-fewest), grouped(f.devices))
+	lacking := past.fill(line)
+	if lacking > 0 && line.combine == Sum && c.Kind == KindSeries && line.perStep != Sum {
+		c.notePast("at times the sum lacks up to %s of %s devices, which were silent", grouped(lacking), grouped(f.devices))
 	}
 	c.noteEstimated(line, past.estimated)
-	line.approximate = past.approximate
+	line.approximate, line.hasGaps = past.approximate, line.Description.Kind == reading.KindAmount && line.IsPartial()
 	if line.combine != Count {
 		past.earlierUnits.explain(c, "", l.period.zone())
 	}
@@ -55,31 +54,19 @@ func (l *loader) fillCombinedPast(ctx context.Context, c *Content, line *Line) e
 // combinedPast reads the period for all devices of a line. If it returns nil, it adds a note that says why. Panels share the result.
 func (l *loader) combinedPast(ctx context.Context, c *Content, line *Line) (*combinedSeries, error) {
 	f, steps := line.combined, line.Steps
-	r := tsdb.Range{Channel: f.channel, From: steps.from(), To: steps.to(), Grid: line.choosePoints(c.Panel, f.onChange)}
-	key := pastKey{r.From, r.To, steps.Length, line.perStep, line.weighted}
+	key := pastKey{steps.From(), steps.To(), steps.Length, line.perStep, line.weighted}
 	if known, ok := f.pasts[key]; ok {
 		return known, nil
 	}
-	s := &combinedSeries{
-		sampler:  sampler{Steps: steps, perStep: line.perStep, weighted: line.weighted, until: l.until()},
-		totals:   make([]total, steps.count()),
-		reported: make([]bool, steps.count()),
-		shares:   make([]stepShares, steps.count()),
-	}
-	step := r.Grid.Step
-	if line.weighted { // then months are read whole
-		step = steps.Length.Milliseconds()
-	}
+	n := steps.Count()
+	s := &combinedSeries{Steps: steps, weighted: line.weighted, totals: make([]total, n), reported: make([]bool, n), byTime: make([]figure.Combination, n)}
 	done, err := l.readPast(ctx, c, f, func(ctx context.Context) error {
-		return l.scanFleet(ctx, line, r, func(name tsdb.Name, points []tsdb.Point) error {
-			var silence int64
-			if s.perStep != Sum {
-				silence = f.silenceOf(name, points, step)
+		for i := range f.descriptions {
+			if err := l.scanDescribed(ctx, line, i, s); err != nil {
+				return err
 			}
-			s.each(points, silence, f.conversion(f.units.Of(name.Source)), s.add)
-			s.earlierUnits.addAfter(f.changes, name.Source, s.earliest)
-			return nil
-		})
+		}
+		return nil
 	})
 	if !done {
 		return nil, err
@@ -91,78 +78,72 @@ func (l *loader) combinedPast(ctx context.Context, c *Content, line *Line) (*com
 	return s, nil
 }
 
-// scanFleet reads a range for all devices of a line. Time-weighted averages depend on the reporting interval
-// that a type states, so they need one scan for each different interval.
-func (l *loader) scanFleet(ctx context.Context, line *Line, r tsdb.Range, fn func(tsdb.Name, []tsdb.Point) error) error {
+// scanDescribed adds those devices of a line that have one of its fleet's descriptions.
+func (l *loader) scanDescribed(ctx context.Context, line *Line, description int, s *combinedSeries) error {
 	f := line.combined
-	if !line.weighted || len(f.silences) == 0 {
-		return f.fleet.Scan(ctx, r, fn)
+	reader, grid := l.reader(line, f.descriptions[description], f.devices)
+	r := tsdb.Range{Channel: f.channel, From: s.From(), To: s.To(), Grid: grid}
+	if len(f.descriptions) > 1 {
+		r.Wants = func(source string) bool {
+			return max(slices.Index(f.descriptions, f.stated(source)), 0) == description // a device that was not counted goes with the first
+		}
 	}
-	var detail int64
-	if f.devices < hourlyFrom {
-		detail = min(history.WeighedReadings, weighedInFleet/int64(f.devices))
+	return f.fleet.Scan(ctx, r, func(name tsdb.Name, points []tsdb.Point) error {
+		reader.Conversion = f.conversion(f.units.Of(name.Source))
+		step := 0
+		reader.Each(points, func(x *figure.Figure) {
+			for step+1 < s.Count() && s.Edges[step+1] <= x.From {
+				step++
+			}
+			s.add(line, step, x)
+		})
+		s.earlierUnits.addAfter(f.changes, name.Source, earliestOf(points))
+		return nil
+	})
+}
+
+func (s *combinedSeries) add(line *Line, step int, f *figure.Figure) {
+	p, exists := line.pointOf(f)
+	if !exists {
+		return
 	}
-	for i, silence := range f.silences {
-		part := r
-		part.Grid = l.weighed(line, r.Grid, silence, detail)
-		if len(f.silences) > 1 {
-			part.Wants = func(source string) bool {
-				own := statedSilence(f.units.MeaningOf(source))
-				return max(slices.Index(f.silences, own), 0) == i // a device that was not counted goes with the first
+	s.totals[step].add(&p)
+	s.byTime[step].Add(f)
+	s.reported[step] = s.reported[step] || !f.Between
+	s.estimated = s.estimated || line.perStep == lastNumber && f.LastEstimated
+	s.approximate = s.approximate || s.weighted && f.Estimated
+}
+
+// fill gives a line its points, and returns the largest number of devices that any of them lacks. After a device has gone silent, the line
+// continues only with a new reading. So an outage of all devices shows as a gap, and not as a sum that falls device by device.
+func (s *combinedSeries) fill(line *Line) (lacking int) {
+	line.MaxGap = s.Length.Milliseconds() * 3 / 2
+	previous, devices := s.totals[0].count, line.combined.devices-line.combined.texts
+	for i := range s.totals {
+		t, byTime := &s.totals[i], &s.byTime[i]
+		if !s.reported[i] && (t.count == 0 || t.count != previous) {
+			continue
+		}
+		p := t.point(line.combine, s.Edges[i])
+		present := float64(t.count)
+		if s.weighted && byTime.Devices() > 0 {
+			present = byTime.Devices() / byTime.Covered()
+			if byTime.Devices() < float64(t.count) {
+				p = weighedPoint(byTime, line.combine)
 			}
 		}
-		if err := f.fleet.Scan(ctx, part, fn); err != nil {
-			return err
+		line.addPoint(s.Edges[i], p, byTime.Devices()/float64(max(devices, t.count)))
+		previous = t.count
+		if t.count < devices || figure.IsPartial(present/float64(devices)) {
+			lacking = max(lacking, int(math.Ceil(float64(devices)-present-1e-6)))
 		}
 	}
-	return nil
+	return lacking
 }
 
-// silenceOf returns after how long a device is silent, by its type or else by its points.
-func (f *fleetChannel) silenceOf(name tsdb.Name, points []tsdb.Point, step int64) int64 {
-	if stated := statedSilence(f.units.MeaningOf(name.Source)); stated > 0 {
-		return stated
-	}
-	return silenceOf(points, step)
-}
-
-func (s *combinedSeries) add(step int, p *tsdb.Point, reported bool) {
-	s.totals[step].add(p)
-	s.reported[step] = s.reported[step] || reported
-	x := &s.shares[step]
-	x.sum, x.all, x.widest, x.partial = x.sum+p.Mean()*s.share, x.all+s.share, max(x.widest, s.share), x.partial || s.share < 1
-}
-
-// stepShares weights the devices' averages by the share of a step in which each has reported, for example up to a hand-over.
-type stepShares struct {
-	sum, all, widest float64
-	partial          bool
-}
-
-// correct changes the sum or the mean of all devices, if some have only a part of the step. Time without any device is left out.
-func (x stepShares) correct(p tsdb.Point, how string) tsdb.Point {
-	if !x.partial || how != Sum && how != Mean {
-		return p
-	}
-	value := x.sum / x.widest
+func weighedPoint(c *figure.Combination, how string) tsdb.Point {
 	if how == Mean {
-		value = x.sum / x.all
+		return number(c.Mean())
 	}
-	p.Sum, p.Min, p.Max = value, value, value
-	return p
-}
-
-// result returns the points, and the smallest number of devices in any point. After a device has gone silent, the line continues
-// only with a new reading. So an outage of all devices shows as a gap, and not as a sum that falls device by device.
-func (s *combinedSeries) result(how string) (points []tsdb.Point, fewest int) {
-	fewest = math.MaxInt
-	previous := s.totals[0].count
-	for i := range s.totals {
-		t := &s.totals[i]
-		if s.reported[i] || t.count > 0 && t.count == previous {
-			points = append(points, s.shares[i].correct(t.point(how, s.Edges[i]), how))
-			previous, fewest = t.count, min(fewest, t.count)
-		}
-	}
-	return points, fewest
+	return number(c.Sum())
 }

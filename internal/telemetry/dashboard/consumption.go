@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/unit"
 	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/telemetry/figure"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
@@ -55,7 +56,7 @@ type meterTotal struct {
 	source, name, label string
 	group               string // see customerOf
 	total               float64
-	start, end          dialReading
+	start, end          figure.Dial
 }
 
 // A Stack is the part of each bar that one device or several have counted.
@@ -93,9 +94,9 @@ func (s *Stack) isKnown() bool {
 }
 
 func (s *Stack) tidy() {
-	s.Total = tidy(s.Total)
+	s.Total = figure.Tidy(s.Total)
 	for i, amount := range s.Amounts {
-		s.Amounts[i] = tidy(amount)
+		s.Amounts[i] = figure.Tidy(amount)
 	}
 }
 
@@ -104,7 +105,7 @@ type meterSource struct {
 	PanelSource
 	*fleetChannel
 	display   history.Display
-	exchanges map[string][]MeterExchange // by source, in the order of time
+	exchanges map[string][]figure.Exchange // by source, in the order of time
 	tenures   devices.Tenures
 }
 
@@ -135,7 +136,7 @@ func (l *loader) fillConsumption(ctx context.Context, c *Content) error {
 	if present == nil {
 		return err
 	}
-	c.Consumption = present.result()
+	c.Consumption, c.Contradicted = present.result(), present.contradicted
 	present.explain(c, "")
 	if !c.Compare || c.Consumption == nil {
 		return nil
@@ -166,7 +167,7 @@ func (l *loader) meterSources(ctx context.Context, c *Content) (all []meterSourc
 			c.note("%s is left out: values %s cannot be added to those %s", display.Label, inUnit(display.Unit), inUnit(*units.first))
 			continue
 		}
-		if unit.IsMomentary(display.Unit) && display.Kind() != reading.KindCounter {
+		if unit.IsMomentary(display.Unit) && display.Kind() != reading.KindCounter && display.Kind() != reading.KindAmount {
 			c.note("%s is in %s, so it is no counter; choose a meter's total, such as one in kWh", display.Label, display.Unit)
 			continue
 		}
@@ -203,7 +204,7 @@ func (c *Consumption) StepName() string { return strings.TrimPrefix(stepWords(c.
 func (c *Consumption) time(at int64) time.Time { return time.UnixMilli(at).In(c.Zone) }
 
 // Words names the time that the bars cover.
-func (c *Consumption) Words() string { return periodWords(c.time(c.from()), c.time(c.to())) }
+func (c *Consumption) Words() string { return periodWords(c.time(c.From()), c.time(c.To())) }
 
 // StepWords names the time of one bar.
 func (c *Consumption) StepWords(step int) string {

@@ -50,8 +50,8 @@ func shiftOf(from, to time.Time) func(t time.Time, n int) time.Time {
 
 func (l *loader) fillComparison(ctx context.Context, c *Content, sources []meterSource) error {
 	present := c.Consumption
-	start := present.time(present.from())
-	shift := shiftOf(start, present.time(present.to()))
+	start := present.time(present.From())
+	shift := shiftOf(start, present.time(present.To()))
 	steps, err := present.earlierSteps(shift)
 	if err != nil {
 		return err
@@ -66,13 +66,13 @@ func (l *loader) fillComparison(ctx context.Context, c *Content, sources []meter
 		return nil
 	}
 	m.explain(c, "in the previous period, ")
-	present.Previous = present.compare(earlier, shift, m.now)
+	present.Previous = present.compare(earlier, shift, m.meter.Now)
 	if present.mixesUnits || earlier.mixesUnits {
 		present.Previous.Change = math.NaN()
 		c.notePast("there is no percentage, because the unit has changed")
 		return nil
 	}
-	if math.IsNaN(present.Previous.Change) && present.finishedSteps(m.now) > 0 && earlier.Sum.Total > 0 {
+	if math.IsNaN(present.Previous.Change) && present.Finished(m.meter.Now) > 0 && earlier.Sum.Total > 0 {
 		c.notePast("there is no percentage, because the two periods do not have readings of as many meters")
 	}
 	return nil
@@ -81,38 +81,30 @@ func (l *loader) fillComparison(ctx context.Context, c *Content, sources []meter
 // earlierSteps divides the period before c. If c has partial steps, each of its bars is paired with a step exactly one period
 // earlier, because the calendar would divide the two periods differently.
 func (c *Consumption) earlierSteps(shift func(time.Time, int) time.Time) (Steps, error) {
-	start := c.time(c.from())
+	start := c.time(c.From())
 	earlier := Period{From: shift(start, -1), To: start}
 	steps, err := earlier.steps(c.Length)
-	if err != nil || !c.grid.Exact && !steps.grid.Exact {
+	if err != nil || !c.Grid.Exact && !steps.Grid.Exact {
 		return steps, err
 	}
-	edges := []int64{steps.from()}
-	for _, edge := range c.Edges[1:c.count()] {
+	edges := []int64{steps.From()}
+	for _, edge := range c.Edges[1:c.Count()] {
 		at := shift(c.time(edge), -1).UnixMilli()
-		if at > edges[len(edges)-1] && at < steps.to() { // an hour may be missing from the earlier day
+		if at > edges[len(edges)-1] && at < steps.To() { // an hour may be missing from the earlier day
 			edges = append(edges, at)
 		}
 	}
-	steps.Edges = append(edges, steps.to())
-	steps.grid = tsdb.Grid{Step: min(c.Length, oneDay).Milliseconds(), Origin: steps.Edges[1], Exact: true}
+	steps.Edges = append(edges, steps.To())
+	steps.Grid = tsdb.Grid{Step: min(c.Length, oneDay).Milliseconds(), Origin: steps.Edges[1], Exact: true}
 	return steps, nil
-}
-
-// finishedSteps returns how many steps are over. The last one of a running period never is.
-func (c *Consumption) finishedSteps(now int64) int {
-	if c.running {
-		return min(max(c.index(now), 0), c.count()-1)
-	}
-	return c.count()
 }
 
 // compare compares only the steps that readings cover equally in both periods: a meter that has not reported is not a saving.
 func (c *Consumption) compare(earlier *Consumption, shift func(time.Time, int) time.Time, now int64) *Comparison {
-	beside, meters := newStack(c.count()), make([]float64, c.count())
+	beside, meters := newStack(c.Count()), make([]float64, c.Count())
 	for i, amount := range earlier.Sum.Amounts {
-		step := c.index(shift(earlier.time(earlier.Edges[i]), 1).UnixMilli())
-		if step >= 0 && step < c.count() {
+		step := c.Index(shift(earlier.time(earlier.Edges[i]), 1).UnixMilli())
+		if step >= 0 && step < c.Count() {
 			beside.add(step, amount)
 			meters[step] = earlier.meters[i]
 		}
@@ -121,7 +113,7 @@ func (c *Consumption) compare(earlier *Consumption, shift func(time.Time, int) t
 	x.Doubtful = slices.Contains(earlier.Doubtful, true)
 	var sum, earlierSum float64
 	if x.Ongoing {
-		for i := range c.finishedSteps(now) {
+		for i := range c.Finished(now) {
 			if areAlike(c.meters[i], meters[i]) {
 				sum += c.Sum.Amounts[i]
 				earlierSum += beside.Amounts[i]
@@ -139,7 +131,7 @@ func (c *Consumption) compare(earlier *Consumption, shift func(time.Time, int) t
 // usualMeters returns how many meters cover a step on average.
 func (c *Consumption) usualMeters() (mean float64) {
 	for _, n := range c.meters {
-		mean += n / float64(c.count())
+		mean += n / float64(c.Count())
 	}
 	return mean
 }

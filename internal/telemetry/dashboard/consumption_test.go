@@ -10,43 +10,6 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-func TestWhatACounterHasCounted(t *testing.T) {
-	for name, x := range map[string]struct {
-		values            []float64
-		want, ifAllResets float64
-	}{
-		"reset":                {[]float64{100, 101, 102, 1, 2}, 4, 4},
-		"reset to 0":           {[]float64{100, 101, 0, 0, 1}, 2, 2},
-		"0 while it starts":    {[]float64{100, 101, 0, 102, 103}, 3, 104}, // home-assistant/core#124420
-		"0 all night":          {[]float64{100, 101, 0, 0, 0, 0, 101, 102}, 2, 103},
-		"0 at first":           {[]float64{0, 0, 5000, 5001}, 1, 5001}, // home-assistant/frontend#20882
-		"0 at last":            {[]float64{100, 101, 0}, 1, 1},
-		"rounded down":         {[]float64{100, 101, 100.5, 102}, 2, 103},
-		"restored from flash":  {[]float64{100, 104, 98, 99, 100}, 6, 104},
-		"invalid register":     {[]float64{100, 65535, 101}, 1, 65536},
-		"new meter":            {[]float64{5000, 5001, 1200, 1201}, 2, 1202},
-		"higher new meter":     {[]float64{7069, 7070, 48000, 48001}, 2, 40932},
-		"new daily meter":      {[]float64{5200, 5300, 1200, 1300}, 200, 1400},
-		"invalid at last":      {[]float64{100, 101, 65535}, 1, 65435},
-		"kettle after standby": {[]float64{5000, 5001, 7001, 7002}, 2002, 2002},
-		"idle between zeros":   {[]float64{0, 5000, 0, 5000, 5001}, 1, 10001},
-		"wrong scale":          {[]float64{6390, 6391, 6392000, 6393000, 6394}, 4, 6393004},
-		"rain of each day":     {[]float64{0, 2, 2, 0, 0, 2, 0, 1}, 5, 5},
-		"short batches":        {[]float64{1, 2, 3, 1, 2, 3, 1}, 6, 6},
-	} {
-		for allResets, want := range map[bool]float64{false: x.want, true: x.ifAllResets} {
-			c, got := counter{allResets: allResets}, 0.0
-			for i, v := range x.values {
-				c.add(int64(i)*minuteMillis, v)
-			}
-			c.each(func(_, _ int64, amount float64) { got += amount })
-			if got != want {
-				t.Errorf("%s, all resets %v: got %v, want %v", name, allResets, got, want)
-			}
-		}
-	}
-}
-
 // Compare grafana/grafana#24115 and #17502.
 func TestCalendarRanges(t *testing.T) {
 	for _, x := range [][4]string{
@@ -63,7 +26,7 @@ func TestCalendarRanges(t *testing.T) {
 		w := &world{t: t}
 		w.equal(fmt.Sprint(p.From.Format(time.RFC3339), " ", p.To.Sub(p.From)), x[3])
 		days := require.Value(p.steps(oneDay))
-		w.equal([]int64{days.from() - p.From.UnixMilli(), days.to() - p.To.UnixMilli()}, "[0 0]")
+		w.equal([]int64{days.From() - p.From.UnixMilli(), days.To() - p.To.UnixMilli()}, "[0 0]")
 	}
 }
 
@@ -105,7 +68,7 @@ func TestComparisonWithThePreviousPeriod(t *testing.T) {
 		content := w.during(require.Value(RangeNamed(name)).At(now), p)
 		c, earlier := content.Consumption, content.Consumption.Previous
 		const format = "%s: %v in %d bars; %s: %v, %+.0f%% %v"
-		w.equal(fmt.Sprintf(format, c.Words(), c.Sum.Total, c.count(), earlier.Words, earlier.Total, 100*earlier.Change, content.PastNotes), want)
+		w.equal(fmt.Sprintf(format, c.Words(), c.Sum.Total, c.Count(), earlier.Words, earlier.Total, 100*earlier.Change, content.PastNotes), want)
 	}
 	p.Range = "this-year"
 	c := w.during(require.Value(RangeNamed("1h")).At(now), p)

@@ -2,7 +2,6 @@ package dashboard
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -11,44 +10,12 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/require"
+	"github.com/keepmq/keepmq/internal/base/testtier"
+	"github.com/keepmq/keepmq/internal/telemetry/figure"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
 const quarterHour = 15 * minuteMillis
-
-// The numbers follow the faults that these reports describe.
-func TestFaultsThatOthersHaveMet(t *testing.T) {
-	for report, x := range map[string]struct {
-		values   []float64
-		want     float64
-		doubtful bool
-	}{
-		"SpanPanel/span#87: low after a reboot":                     {[]float64{5688562, 5688564, 5688566, 5213928, 5213930, 5688570}, 8, false},
-		"johanmeijer/grott#99: the last digit flickers":             {[]float64{215.4, 215.5, 215.6, 215.7, 215.6, 215.7, 215.6, 215.6}, 0.3, false},
-		"evcc-io/evcc#30592: 0 on a timeout":                        {[]float64{13421, 13422, 13423, 0, 13425}, 4, false},
-		"rwoldberg/ldata-ha#21: 0 at each restart, while idle":      {[]float64{900, 0, 900, 0, 900, 0, 900, 0, 901}, 1, false},
-		"traktore-org/sem-community#782: counts from 0, comes back": {[]float64{15500, 15501, 15502, 0, 1, 2, 3, 15507, 15508}, 8, true},
-		"home-assistant/core#57055: a sum of three phases":          {[]float64{8998, 8999, 9000, 0, 3000, 6001, 9004, 9005}, 7, false},
-		"megakid/ha_hildebrand_glow_ihd_mqtt#72: yesterday again":   {[]float64{27, 28, 29, 30, 0, 30, 0, 1, 2}, 5, false},
-		"AlexxIT/SonoffLAN#1610: reset after midnight":              {[]float64{7, 8, 9, 10, 0, 1, 2}, 5, false},
-		"ioBroker.statistics#264: a new meter starts above 0":       {[]float64{811, 812, 813, 25, 26}, 3, true},
-		"ioBroker.sourceanalytix#594: 23 bits overflow":             {[]float64{838804, 838831, 838857, 10, 36}, 89, false},
-		"arendst/Tasmota#23081: digits are cut off at midnight":     {[]float64{5, 5.1, 5.2, 5.30078, 5.3, 5.3, 5.4}, 0.4, false},
-		"arendst/Tasmota#16791: a day is added after a power loss":  {[]float64{29.178, 29.179, 29.181, 29.182, 32.05, 32.051}, 2.873, true},
-		"gruijter/com.gruijter.powerhour#215: a plug loses power":   {[]float64{50, 51, 52, 0, 0, 1}, 3, false},
-		"the example in counter_faults.go":                          {[]float64{500, 501, 460, 461, 504, 505, 1, 2, 52, 53, 90000, 90001}, 59, true},
-	} {
-		var c counter
-		for i, v := range x.values {
-			c.add(int64(i)*minuteMillis, v)
-		}
-		var got float64
-		c.each(func(_, _ int64, amount float64) { got += amount })
-		if tidy(got) != x.want || slices.ContainsFunc(c.findings, func(f finding) bool { return f.doubtful }) != x.doubtful {
-			t.Errorf("%s: got %v with %v, want %v", report, got, c.findings, x.want)
-		}
-	}
-}
 
 var meterStart = time.Date(2025, 5, 1, 0, 0, 0, 0, time.UTC)
 
@@ -73,8 +40,20 @@ func (w *world) daysOf(source PanelSource) string {
 	return fmt.Sprint(c.Consumption.Sum.Amounts, c.Consumption.Doubtful, c.PastNotes)
 }
 
-func noteOn(kind findingKind) string {
-	return " [" + fmt.Sprintf(findingNotes[kind], "fridge:cold-2 (2 May 13:30)") + "]"
+// The beginnings of notes.
+const (
+	cancelledJumps = "readings that jump away and back are left out"
+	statedExchange = "the stated exchange of the meter is applied"
+	skippedJump    = "a jump that seems to be a fault or a new meter is not counted"
+	steepRise      = "a rise far beyond the usual rate is counted, but may be a fault or a new meter,"
+)
+
+func noteOn(finding string) string { return " [" + finding + " for fridge:cold-2 (2 May 13:30)]" }
+
+// A sample is a reading of a simulated device.
+type sample struct {
+	at    int64
+	value float64
 }
 
 func TestNotesAgreeWithTheirNumbers(t *testing.T) {
@@ -97,7 +76,7 @@ func TestNotesAgreeWithTheirNumbers(t *testing.T) {
 	}
 
 	// Among many meters, only those that are not steady are read in detail.
-	for i := range fewMeters {
+	for i := range figure.FewMeters {
 		w.fridge(fmt.Sprint("m", i))
 		w.threeDays(fmt.Sprint("m", i), "kwh", 1000, 0, 0)
 	}
@@ -176,7 +155,7 @@ func (m *trueMeter) addFault(random *rand.Rand, first int) {
 			*v += size
 		case kind == "scale":
 			*v *= 1000
-		case kind == "garbage" && i < fewReadings:
+		case kind == "garbage" && i < 3:
 			*v = 1e7 * random.Float64()
 		}
 	}
@@ -203,6 +182,7 @@ func (m *trueMeter) check(t *testing.T, seed uint64, c *Consumption) {
 				longest = max(longest, to-from)
 			}
 		}
+		const jumpFactor = 4 // a smaller jump passes as load
 		tolerance := jumpFactor * m.largest * (1 + float64(longest)/quarterHour)
 		if got < 0 || math.IsNaN(got) || !c.Doubtful[i] && math.Abs(got-want) > tolerance {
 			t.Errorf("seed %d (%s): bar %d is %.1f instead of %.1f, and not marked", seed, m.story, i, got, want)
@@ -212,16 +192,20 @@ func (m *trueMeter) check(t *testing.T, seed uint64, c *Consumption) {
 }
 
 func TestABarIsRightOrMarked(t *testing.T) {
-	steps := require.Value(Period{From: meterStart, To: meterStart.AddDate(0, 0, trueDays)}.steps(oneDay))
+	testtier.Mark(t, testtier.NoRace, testtier.Slow)
+	w := newWorld(t)
 	var bars, marked [3]int // by the number of faults
 	for seed := range uint64(1200) {
 		meter, faults := randomFaultyMeter(seed)
-		m := newMeasurement(steps, time.UTC)
-		m.counter.samples = meter.sent
-		m.counter.each(m.spread)
-		m.takeFindings(tsdb.Name{}, 1)
-		m.Sum = m.device
-		meter.check(t, seed, &m.Consumption)
+		name := tsdb.Name{Source: "fridge:cold-2", Channel: fmt.Sprint("total", seed)}
+		var readings []tsdb.Reading
+		for _, s := range meter.sent {
+			readings = append(readings, tsdb.Reading{Name: name, Time: s.at, Value: s.value})
+		}
+		require.Value(w.History.Store.Append(t.Context(), w.org, readings, nil))
+		p := Panel{Kind: KindConsumption, Step: Day, Sources: []PanelSource{{Device: name.Source, Channel: name.Channel}}}
+		m := w.during(Period{From: meterStart, To: meterStart.AddDate(0, 0, trueDays)}, p).Consumption
+		meter.check(t, seed, m)
 		bars[faults] += trueDays
 		marked[faults] += strings.Count(fmt.Sprint(m.Doubtful), "true")
 	}
@@ -251,7 +235,7 @@ func dailyYield(days []float64, isAway func(hour int) bool) (samples []sample) {
 			continue
 		}
 		done := min(max(float64(i%288-96)/96, 0), 1)
-		samples = append(samples, sample{meterStart.UnixMilli() + int64(i)*5*minuteMillis, tidy(days[i/288%len(days)] * done)})
+		samples = append(samples, sample{meterStart.UnixMilli() + int64(i)*5*minuteMillis, figure.Tidy(days[i/288%len(days)] * done)})
 	}
 	return samples
 }
@@ -322,50 +306,5 @@ func TestYesterdaysTotalIsNotCountedAgain(t *testing.T) {
 		}
 		c := w.yieldPanel(name, samples)
 		w.equal(fmt.Sprint(c.Consumption.Sum.Amounts, doubtfulBars(c)), x.want)
-	}
-}
-
-// The counter is read every 5 minutes, counts 25 each time from 6:00 to 22:00, and is reset at 14:00 and 22:00.
-func TestAnOddReadingLeavesOtherShiftsAlone(t *testing.T) {
-	const perDay, days, oddDay = 288, 14, 10
-	for name, x := range map[string]struct {
-		at       int     // the first odd reading
-		shows    float64 // in place of the count
-		readings int
-		adds     float64 // to the count
-		want     string  // the days that do not have 4800
-	}{
-		"the newest reading":     {at: days * perDay, shows: 65535, readings: 1, want: "map[13:70335]"},
-		"at a reset":             {at: oddDay*perDay + 22*12 + 1, shows: 65535, readings: 1, want: "map[]"},
-		"at night":               {at: oddDay*perDay + 2*12, shows: 65535, readings: 1, want: "map[]"},
-		"an old value is loaded": {at: oddDay*perDay + 6*12 + 1, adds: 2400, want: "map[10:7200]"},
-		"a booking":              {at: oddDay*perDay + 10*12, adds: 2000, want: "map[10:6800]"},
-		"0 for an hour":          {at: oddDay*perDay + 10*12, readings: 12, want: "map[]"},
-	} {
-		var c counter
-		var count float64
-		for i := range days*perDay + 1 {
-			ofDay := i % perDay
-			if ofDay > 6*12 && ofDay <= 22*12 {
-				count += 25
-			}
-			if i == x.at {
-				count += x.adds
-			}
-			shown := count
-			if i >= x.at && i < x.at+x.readings {
-				shown = x.shows
-			}
-			c.add(int64(i)*5*minuteMillis, shown)
-			if ofDay == 14*12 || ofDay == 22*12 {
-				count = 0
-			}
-		}
-		got := map[int64]float64{}
-		c.each(func(from, _ int64, amount float64) { got[from/oneDay.Milliseconds()] += amount })
-		maps.DeleteFunc(got, func(_ int64, amount float64) bool { return amount == 4800 })
-		if fmt.Sprint(got) != x.want {
-			t.Errorf("%s: got %v, want %s", name, got, x.want)
-		}
 	}
 }

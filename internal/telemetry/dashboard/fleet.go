@@ -10,14 +10,13 @@ import (
 	"context"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/telemetry/figure"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 const (
 	defaultRanked = 10
-	// hourlyFrom is the number of devices from which a plot of a day or more reads only the hourly aggregates.
-	hourlyFrom = 10_000
 	// plotTime is how long one Load may spend reading the history of sources with more than MaxDevices devices.
 	plotTime = 10 * time.Second
 )
@@ -181,4 +180,9 @@ func (l *loader) readPast(ctx context.Context, c *Content, f *fleetChannel, read
 		return false, nil
 	}
 	return err == nil, err
+}
+
+// stated returns what a device's type states about the channel.
+func (f *fleetChannel) stated(source string) figure.Description {
+	return figure.Stated(f.units.MeaningOf(source), f.units.Of(source))
 }

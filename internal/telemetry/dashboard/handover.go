@@ -13,46 +13,13 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
+	"github.com/keepmq/keepmq/internal/telemetry/figure"
 )
 
 // This file handles devices that were handed over. For most panels the history hides the other customers' periods.
-// A counter is judged on all its readings, as it is for the owner, and the amount between two readings is then
-// divided by time. So the customers' parts add up to the whole, even across an exchange of the meter.
+// Consumption divides by figure.Share.
 
-// A meterShare is the time of one meter that a panel counts.
-type meterShare struct {
-	periods devices.Periods
-	partly  bool // otherwise it is all the time
-}
-
-func (s meterSource) shareOf(source string) meterShare {
-	periods, partly := s.tenures.Of(source)
-	return meterShare{periods, partly}
-}
-
-// length returns how much of the time from one moment to another is in the share.
-func (s meterShare) length(from, to int64) (total int64) {
-	if !s.partly {
-		return to - from
-	}
-	for _, p := range s.periods {
-		total += max(min(to, p.To)-max(from, p.From), 0)
-	}
-	return total
-}
-
-// within returns the parts of a time that are in the share.
-func (s meterShare) within(from, to int64) (parts devices.Periods) {
-	if !s.partly {
-		return devices.Periods{{From: from, To: to}}
-	}
-	for _, p := range s.periods {
-		if p.From < to && from < p.To {
-			parts = append(parts, devices.Period{From: max(p.From, from), To: min(p.To, to)})
-		}
-	}
-	return parts
-}
+func (s meterSource) shareOf(source string) figure.Share { return figure.ShareOf(s.tenures, source) }
 
 func comparePeriods(a, b devices.Period) int {
 	return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To))
@@ -60,7 +27,7 @@ func comparePeriods(a, b devices.Period) int {
 
 // customerOf returns the group for which the source counts only a share of a meter, or "".
 func (s meterSource) customerOf(meter string) string {
-	if !s.shareOf(meter).partly {
+	if !s.shareOf(meter).Partly {
 		return ""
 	}
 	return s.Group
@@ -88,45 +55,9 @@ func (c *Consumption) nameStacksByGroup() {
 	nameGroups(c.Stacks, func(s *Stack) (*string, string) { return &s.Name, s.group })
 }
 
-// lacks reports whether none of a time is in the share.
-func (s meterShare) lacks(from, to int64) bool { return s.partly && !s.periods.Overlap(from, to) }
-
-// hasAll reports whether all of a time is in the share.
-func (s meterShare) hasAll(from, to int64) bool { return s.length(from, to) == to-from }
-
-// nearest returns the time at which a meter is read for an edge of the bars. That is the edge itself or, if the edge is in another
-// customer's period, the hand-over within one of the two adjacent bars. It reports whether there is exactly one such time.
-func (s meterShare) nearest(edges []int64, i int) (at int64, found bool) {
-	edge := edges[i]
-	if !s.partly || slices.ContainsFunc(s.periods, func(p devices.Period) bool { return p.From <= edge && edge <= p.To }) {
-		return edge, true
-	}
-	var times []int64
-	for _, p := range s.periods {
-		if i > 0 && edges[i-1] < p.To && p.To < edge {
-			times = append(times, p.To)
-		}
-		if i+1 < len(edges) && edge < p.From && p.From < edges[i+1] {
-			times = append(times, p.From)
-		}
-	}
-	if len(times) != 1 {
-		return 0, false
-	}
-	return times[0], true
-}
-
-// overlaps reports whether two shares have some of a time in common.
-func (s meterShare) overlaps(other meterShare, from, to int64) bool {
-	if !s.partly {
-		return !other.lacks(from, to)
-	}
-	return slices.ContainsFunc(s.periods, func(p devices.Period) bool { return other.length(max(p.From, from), min(p.To, to)) > 0 })
-}
-
 // countsToo reports whether another source also counts the meter that m has just read, for some of the same time.
 func (m *measurement) countsToo(other meterSource, meter string) bool {
-	return other.fleet.Has(meter) && m.share.overlaps(other.shareOf(meter), m.from(), m.to())
+	return other.fleet.Has(meter) && m.meter.Share.Overlaps(other.shareOf(meter), m.From(), m.To())
 }
 
 // limitTo narrows a caller's view to the group of a link or, without one, to its device.

@@ -9,8 +9,10 @@ import (
 	"context"
 	"slices"
 
+	"github.com/keepmq/keepmq/internal/telemetry/figure"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/rhythm"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -22,6 +24,7 @@ type Value struct {
 	// OtherUnit says that it cannot be converted to the unit of the panel's first value, so the thresholds do not apply.
 	OtherUnit bool
 
+	own        history.Display // the channel's, whatever the panel says
 	conversion unit.Conversion // from the channel's unit
 	trueUnit   string          // that the number is in, if the panel's unit only replaces its name
 }
@@ -33,12 +36,14 @@ type Line struct {
 	Source string // TYPE:ID or a topic; "" if it combines devices
 	Origin string // the device's ID, or what was combined, as in "Average of 12"
 
-	Points  []tsdb.Point // at the starts of their steps
-	Steps   Steps
-	Stepped bool    // each point's value holds until the next
-	MaxGap  int64   // points that are more milliseconds apart have no readings between them
-	States  []State // of a timeline
-	Peaks   bool    // some Points have the extreme of their step as their mean; see showBreaches
+	Points      []tsdb.Point // at the starts of their steps
+	Covered     []float64    // by point: the share of its step, and of its devices, for which values are known
+	Description figure.Description
+	Steps       Steps
+	Stepped     bool    // each point's value holds until the next
+	MaxGap      int64   // points that are more milliseconds apart have no readings between them
+	States      []State // of a timeline
+	Peaks       bool    // some Points have the extreme of their step as their mean; see showBreaches
 
 	label      string // of the panel's source
 	group      string // of the panel's source, if the line is one device's
@@ -48,10 +53,10 @@ type Line struct {
 	combined   *fleetChannel
 	perStep    string        // how a point is computed from its step's readings: Mean, Min, Max, Sum or lastNumber
 	resolution time.Duration // of the shorter steps that its points are made from, if they are
-	guessed    bool          // it is only a guess that the channel is sent on change
 	stretches  []stretch     // of a timeline that is downloaded
 	final      stretch       // the end of its last state, even if stretches has no room for that
 
+	hasGaps     bool // it adds up amounts, and some are missing
 	weighted    bool // its points are time-weighted averages
 	approximate bool // some of those come from stored aggregates, whose readings have equal weight
 }
@@ -212,4 +217,9 @@ func nameLines(lines []Line) {
 		}
 	}
 	nameGroups(lines, func(line *Line) (*string, string) { return &line.Name, line.group })
+}
+
+// statement returns what is stated about how long the channel's readings hold.
+func (v Value) statement() rhythm.Statement {
+	return figure.Stated(v.own.Meaning, v.own.Unit).Statement()
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
+	"github.com/keepmq/keepmq/internal/telemetry/figure"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -31,6 +32,8 @@ type Content struct {
 	Names     map[string]string // of its devices by TYPE:ID, as far as they have one
 
 	Consumption *Consumption // nil after Latest
+	// Contradicted names a channel whose readings do not fit its kind, if there is one. A note says how.
+	Contradicted tsdb.Name
 
 	fullNames map[string]string // of the single devices that its sources name
 	unitNotes unitNotes         // the changes of unit that its notes name
@@ -66,9 +69,9 @@ type loader struct {
 	period    *Period // nil: only the latest values
 	latest    map[history.Channel]*tsdb.Point
 	fleets    map[PanelSource]*fleetChannel
-	exchanges map[string]map[string][]MeterExchange // by channel and source
-	changes   map[string]history.UnitChanges        // by channel
-	plotUntil time.Time                             // see plotTime
+	exchanges map[string]map[string][]figure.Exchange // by channel and source
+	changes   map[string]history.UnitChanges          // by channel
+	plotUntil time.Time                               // see plotTime
 	queries   int
 	download  bool // there is room for MaxDevices lines, and timelines keep their exact times
 	report    bool // consumption keeps the total of every device
@@ -103,7 +106,7 @@ func (s *Service) Warnings(ctx context.Context, a iam.Actor, org auth.OrgID, def
 
 func (v *View) newLoader(p *Period) *loader {
 	l := &loader{View: v, period: p, latest: map[history.Channel]*tsdb.Point{}, fleets: map[PanelSource]*fleetChannel{}}
-	l.exchanges = map[string]map[string][]MeterExchange{}
+	l.exchanges = map[string]map[string][]figure.Exchange{}
 	l.changes = map[string]history.UnitChanges{}
 	l.plotUntil = time.Now().Add(plotTime)
 	return l

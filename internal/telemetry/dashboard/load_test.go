@@ -86,7 +86,7 @@ func TestOutagesAreGaps(t *testing.T) {
 		w.record("cold-3", "celsius", 45*i, 4)
 	}
 	lines := w.show(panelOf(KindSeries, allFridges)).Lines
-	w.equal([]int64{lines[0].MaxGap / 60_000, lines[1].MaxGap / 60_000}, "[4 180]")
+	w.equal([]int64{lines[0].MaxGap / 60_000, lines[1].MaxGap / 60_000}, "[1 67]")
 }
 
 func TestCombining(t *testing.T) {
@@ -248,14 +248,14 @@ func TestLargeFleetInBulk(t *testing.T) {
 	for i := range MaxDevices + 10 {
 		ids = append(ids, fmt.Sprint("many-", i))
 		w.fridge(ids[i])
-		w.record(ids[i], "celsius", 0, 1, i)
+		w.record(ids[i], "celsius", 0, -1, i)
 	}
 	table, plot := w.show(panelOf(KindTable, allFridges)), w.show(panelOf(KindSeries, allFridges))
 	w.equal([]any{len(table.Rows), table.Notes[0][:38]}, "[500 this covers only the first 500 devices]")
 	w.equal([]any{len(plot.Lines), len(plot.Notes)}, "[24 2]")
 
 	sum := w.show(panelOf(KindSeries, PanelSource{Type: "fridge", Channel: "celsius", Combine: Sum}))
-	w.equal([]any{sum.Lines[0].Origin, means(sum.Lines[0]), sum.Notes, sum.PastNotes}, "[Sum of 510 [510 129795] [] []]")
+	w.equal([]any{sum.Lines[0].Origin, means(sum.Lines[0]), sum.Notes, sum.PastNotes}, "[Sum of 510 [-510 129795] [] []]")
 
 	sorted := w.show(Panel{Kind: KindTable, Sort: Descending, Sources: []PanelSource{allFridges}})
 	w.equal([]any{rowNames(sorted)[:2], sorted.Notes}, "[[many-509 many-508] [these are the top 100 of more than 500 devices]]")

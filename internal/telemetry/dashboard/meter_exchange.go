@@ -15,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/figure"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
@@ -297,21 +298,38 @@ func (s *Service) DeleteExchange(ctx context.Context, a iam.Actor, org auth.OrgI
 	})
 }
 
-// exchangesOf returns the organisation's exchanges for a channel, by source and in the order of time. Panels share the result.
-func (l *loader) exchangesOf(ctx context.Context, channel string) (map[string][]MeterExchange, error) {
+// exchangesOf returns the organisation's exchanges for a channel. Panels share the result.
+func (l *loader) exchangesOf(ctx context.Context, channel string) (map[string][]figure.Exchange, error) {
 	if known, ok := l.exchanges[channel]; ok {
 		return known, nil
 	}
-	const query = selectExchanges + `x.channel = $2 ORDER BY x.source, x.exchanged_at`
-	org := l.caller.org
-	all, err := store.Collect(store.ForOrg(ctx, string(org)), l.s.DB, (*MeterExchange).columns, query, org, channel)
+	bySource, err := l.s.readExchanges(ctx, l.caller.org, `x.channel = $2`, channel)
 	if err != nil {
-		return nil, fmt.Errorf("read meter exchanges: %w", err)
-	}
-	bySource := map[string][]MeterExchange{}
-	for _, x := range all {
-		bySource[x.Source] = append(bySource[x.Source], x)
+		return nil, err
 	}
 	l.exchanges[channel] = bySource
 	return bySource, nil
+}
+
+// readExchanges returns the exchanges that meet an SQL condition, by source and in the order of time. Its arguments begin with $2.
+func (s *Service) readExchanges(ctx context.Context, org auth.OrgID, where string, args ...any) (map[string][]figure.Exchange, error) {
+	query := selectExchanges + where + ` ORDER BY x.source, x.exchanged_at`
+	all, err := store.Collect(store.ForOrg(ctx, string(org)), s.DB, (*MeterExchange).columns, query, append([]any{org}, args...)...)
+	if err != nil {
+		return nil, fmt.Errorf("read meter exchanges: %w", err)
+	}
+	bySource := map[string][]figure.Exchange{}
+	for _, x := range all {
+		bySource[x.Source] = append(bySource[x.Source], figure.Exchange{Time: x.Time, OldReading: x.OldReading, NewReading: x.NewReading})
+	}
+	return bySource, nil
+}
+
+// ConsumptionOf returns the consumption of one of a reader's channels, as a panel has it.
+func (s *Service) ConsumptionOf(ctx context.Context, r *history.Reader, c history.Channel, d figure.Description, q figure.Query) (*figure.Meter, error) {
+	exchanges, err := s.readExchanges(ctx, r.Org(), `x.channel = $2 AND x.source = $3`, c.Channel, c.Source)
+	if err != nil {
+		return nil, err
+	}
+	return figure.ConsumptionOf(ctx, r, c, d, exchanges[c.Source], q, s.Now())
 }

@@ -122,7 +122,7 @@ func TestAveragesHideNoBreach(t *testing.T) {
 	}
 	c := month(allFridges)
 	w.equal([]any{means(c.Lines[0]), means(c.Lines[1]), means(c.Lines[2])}, "[[15] [-1] [4]]")
-	w.equal(c.Caption(), "averages of 6 hours, or the peak where it passes a threshold")
+	w.equal(c.Caption(), "averages of 6 hours, or the peak where it passes a threshold; "+partlyCovered)
 	// The two extremes were at one time, and cancel out.
 	c = month(PanelSource{Channel: "celsius", Combine: Mean})
 	w.equal([]any{c.Lines[0].Peaks, c.PastNotes}, "[false []]")

@@ -1,12 +1,10 @@
 package dashboard
 
 import (
-	"cmp"
 	"context"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/base/unit"
-	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/figure"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -26,11 +24,15 @@ func (l *loader) fillPast(ctx context.Context, c *Content, line *Line) (err erro
 		}
 		return l.noteEarlierUnit(ctx, c, line, l.period.From.UnixMilli())
 	}
+	if err := line.describe(ctx); err != nil {
+		return err
+	}
+	line.choosePoints(c.Panel)
 	line.Steps, err = l.lineSteps(c, line)
 	if err != nil {
 		return err
 	}
-	if c.PerStep == Sum {
+	if line.perStep == Sum {
 		l.noteDividedAggregates(c, line.Steps)
 	}
 	if line.needsShorterSteps(c.Panel) {
@@ -43,7 +45,7 @@ func (l *loader) fillPast(ctx context.Context, c *Content, line *Line) (err erro
 // with each load. It does not if its points are figures that a reader would quote.
 func (l *loader) lineSteps(c *Content, line *Line) (Steps, error) {
 	length := l.stepLength(c, line)
-	if l.period.Sliding && c.Step == "" && c.PerStep != Sum {
+	if l.period.Sliding && c.Step == "" && line.perStep != Sum {
 		return l.period.coveringSteps(length)
 	}
 	return l.period.steps(length)
@@ -57,8 +59,9 @@ func (l *Line) needsShorterSteps(p Panel) bool {
 
 // fillFromShorterSteps reads a line in short steps, and takes their lowest or highest value in each of its own.
 func (l *loader) fillFromShorterSteps(ctx context.Context, c *Content, line *Line) (err error) {
-	whole := Period{From: time.UnixMilli(line.Steps.from()).In(l.period.zone()), To: time.UnixMilli(line.Steps.to())}
+	whole := Period{From: time.UnixMilli(line.Steps.From()).In(l.period.zone()), To: time.UnixMilli(line.Steps.To())}
 	short, plain := *line, &Content{Panel: Panel{Kind: c.Kind}, PastNotes: c.PastNotes}
+	short.choosePoints(plain.Panel)
 	line.resolution = min(whole.shortestStep(line.combined.devices), line.Steps.Length)
 	short.Steps, err = whole.steps(line.resolution)
 	if err != nil {
@@ -68,16 +71,33 @@ func (l *loader) fillFromShorterSteps(ctx context.Context, c *Content, line *Lin
 		return err
 	}
 	c.PastNotes, line.perStep, line.approximate = plain.PastNotes, c.PerStep, short.approximate
-	s := sampler{Steps: line.Steps, perStep: line.perStep}
-	s.each(short.Points, 0, unit.Conversion{}, line.addPoint)
-	line.MaxGap = maxGap(line.Points, line.Steps.Length.Milliseconds())
+	line.Points, line.Covered = nil, nil
+	for i, p := range short.Points {
+		at, v, n := line.Steps.Edges[line.Steps.Index(p.Time)], p.Mean(), len(line.Points)
+		if n == 0 || line.Points[n-1].Time != at {
+			line.addPoint(at, number(v), 0)
+			n++
+		}
+		last := &line.Points[n-1]
+		if c.PerStep == Min && v < last.Sum || c.PerStep == Max && v > last.Sum {
+			last.Sum, last.Min, last.Max = v, v, v
+		}
+		line.Covered[n-1] += short.Covered[i] * l.elapsed(short.Steps, p.Time) / l.elapsed(line.Steps, at)
+	}
+	line.MaxGap = line.Steps.Length.Milliseconds() * 3 / 2
 	c.showBreaches(line)
 	return nil
 }
 
-func (l *Line) addPoint(step int, p *tsdb.Point, _ bool) {
-	p.Time = l.Steps.Edges[step]
-	l.Points = append(l.Points, *p)
+// elapsed returns the milliseconds, up to the present, of the step that has a time.
+func (l *loader) elapsed(steps Steps, at int64) float64 {
+	i := steps.Index(at)
+	return float64(max(min(steps.Edges[i+1], l.s.Now().UnixMilli())-steps.Edges[i], 1))
+}
+
+func (l *Line) addPoint(at int64, p tsdb.Point, covered float64) {
+	p.Time = at
+	l.Points, l.Covered = append(l.Points, p), append(l.Covered, covered)
 }
 
 func (l *loader) fillSteps(ctx context.Context, c *Content, line *Line) error {
@@ -92,69 +112,110 @@ func (l *loader) stepLength(c *Content, line *Line) time.Duration {
 	if c.Step != "" {
 		return c.chosenLength(p)
 	}
-	if f := line.combined; f != nil && f.devices >= hourlyFrom && p.To.Sub(p.From) >= 23*time.Hour {
+	if f := line.combined; f != nil && f.devices >= figure.HourlyFrom && p.To.Sub(p.From) >= 23*time.Hour {
 		return max(p.Step(), time.Hour)
 	}
 	return p.Step()
 }
 
-// choosePoints decides what the line's points are, and returns the grid that reads them.
-func (l *Line) choosePoints(p Panel, onChange bool) tsdb.Grid {
-	kind := l.Display.Kind()
-	l.perStep = cmp.Or(p.PerStep, Mean)
+// choosePoints decides what the line's points are.
+func (l *Line) choosePoints(p Panel) {
+	d := l.Description
 	takesAverages := l.combine == "" || l.combine == Sum || l.combine == Mean
-	showsChanges := onChange && !l.guessed && (p.Step == "" || !takesAverages)
-	if p.PerStep == "" && (showsChanges || kind == reading.KindCounter || kind == reading.KindState) {
+	showsChanges := d.IsOnChange() && !d.ReportsAssumed && (p.Step == "" || !takesAverages)
+	switch {
+	case p.PerStep != "":
+		l.perStep = p.PerStep
+	case d.IsInstant():
+		l.perStep = Sum
+	case showsChanges || !d.KindAssumed && (d.Kind == reading.KindCounter || d.Kind == reading.KindState):
 		l.perStep = lastNumber
+	default:
+		l.perStep = Mean
 	}
 	l.weighted = l.perStep == Mean && takesAverages
-	l.Stepped = onChange || kind == reading.KindState
-	grid := l.Steps.grid
-	grid.Traced = onChange || l.perStep == lastNumber
-	if l.perStep != Sum { // an earlier reading is no part of a step's sum
-		grid.Before, grid.OnlyIfSparse = rhythmReadings, !onChange
+	l.Stepped = l.perStep != Sum && (d.IsOnChange() || d.Kind == reading.KindState)
+}
+
+// reader returns the reader for those devices of a line that have a description.
+func (l *loader) reader(line *Line, d figure.Description, devices int) (figure.Reader, tsdb.Grid) {
+	r := figure.Reader{Description: d, Now: l.s.Now().UnixMilli(), Detail: figure.DetailFor(devices), Dense: true, NeedsLast: line.perStep == lastNumber}
+	grid := r.Grid(line.Steps.Grid)
+	grid.Months = line.Steps.Length == usualLengths[Month] // a month's average cannot be computed from the averages of its days
+	return r, grid
+}
+
+// pointOf returns what a line shows of a figure: the value is the Mean of the point. It reports whether there is any.
+func (l *Line) pointOf(f *figure.Figure) (tsdb.Point, bool) {
+	switch l.perStep {
+	case Min:
+		return number(f.Min), true
+	case Max:
+		return number(f.Max), true
+	case Sum:
+		return number(f.Sum), f.Readings > 0
+	case lastNumber:
+		return tsdb.Point{Sum: f.Last, Min: min(f.Min, f.Last), Max: max(f.Max, f.Last), Count: 1}, true
 	}
-	return grid
+	return tsdb.Point{Sum: f.Average, Min: min(f.Min, f.Average), Max: max(f.Max, f.Average), Count: 1}, true
+}
+
+func number(v float64) tsdb.Point { return tsdb.Point{Sum: v, Min: v, Max: v, Count: 1} }
+
+// describe gives a line its Description. A combined line takes only what is stated.
+func (l *Line) describe(ctx context.Context) (err error) {
+	if l.combined != nil {
+		l.Description = figure.Stated(l.Display.Meaning, l.Display.Unit)
+		return nil
+	}
+	l.Description, err = figure.Describe(ctx, l.channel, l.own)
+	return err
 }
 
 // fillPoints reads the line of one device.
 func (l *loader) fillPoints(ctx context.Context, c *Content, line *Line) error {
-	stated := statedSilence(line.Display.Meaning)
-	if stated == 0 && c.Kind == KindSeries && c.PerStep != Sum && line.Display.Kind() != reading.KindCounter {
-		recent, err := line.channel.Aggregate(ctx, l.until(), l.until(), tsdb.Grid{Step: 1, Before: rhythmReadings})
-		if err != nil {
-			return err
-		}
-		line.guessed = seemsOnChange(recent, l.until())
-	}
-	onChange := line.guessed || stated == never && c.PerStep != Sum
-	grid := line.choosePoints(c.Panel, onChange)
-	grid = l.weighed(line, grid, stated, history.WeighedReadings)
-	points, err := line.channel.Aggregate(ctx, line.Steps.from(), line.Steps.to(), grid)
+	r, grid := l.reader(line, line.Description, 1)
+	r.Conversion = line.conversion
+	points, err := line.channel.Aggregate(ctx, line.Steps.From(), line.Steps.To(), grid)
 	if err != nil {
 		return err
 	}
-	var silence int64 // a line between two readings needs no points of its own
-	if onChange {
-		silence = never
+	line.MaxGap = line.Steps.Length.Milliseconds() * 3 / 2 // a day or a month may be longer than usual
+	var estimated bool
+	var coveredFrom, coveredTo int64 // the latest steps in a row that have a value
+	r.Each(points, func(f *figure.Figure) {
+		if f.From != coveredTo {
+			coveredFrom = f.From
+		}
+		coveredTo = f.To
+		p, exists := line.pointOf(f)
+		if !exists || f.Between && !line.Stepped { // a line between two readings needs no points of its own
+			return
+		}
+		if n := len(line.Points); n > 0 && line.Points[n-1].Time >= coveredFrom {
+			line.MaxGap = max(line.MaxGap, (f.From-line.Points[n-1].Time)*3/2)
+		}
+		line.addPoint(f.From, p, f.Covered)
+		estimated = estimated || line.perStep == lastNumber && f.LastEstimated
+		line.approximate = line.approximate || line.weighted && f.Estimated
+	})
+	if line.perStep == Sum && line.Description.Kind == reading.KindAmount && len(line.Points) > 0 {
+		line.hasGaps = figure.IsPartial(r.Covered(points, line.Steps))
 	}
-	sampler := sampler{Steps: line.Steps, perStep: line.perStep, weighted: line.weighted, until: l.until()}
-	sampler.each(points, silence, line.conversion, line.addPoint)
-	c.noteEstimated(line, sampler.estimated)
-	line.approximate = sampler.approximate
-	line.MaxGap = max(maxGap(line.Points, line.Steps.Length.Milliseconds()), stated)
+	c.noteEstimated(line, estimated)
 	c.showBreaches(line)
-	return l.noteEarlierUnit(ctx, c, line, sampler.earliest)
+	return l.noteEarlierUnit(ctx, c, line, earliestOf(points))
 }
 
-// weighed returns a grid that averages by time, if the line does. The other arguments are as in tsdb.Weighing.
-func (l *loader) weighed(line *Line, grid tsdb.Grid, hold, detail int64) tsdb.Grid {
-	if !line.weighted {
-		return grid
+// earliestOf returns the time of the earliest reading that counts in some weighed points, or never.
+func earliestOf(points []tsdb.Point) int64 {
+	switch {
+	case len(points) == 0:
+		return never
+	case points[0].Weight != nil && points[0].Weight.Covered > 0:
+		return points[0].Weight.Since
 	}
-	grid.Months = line.Steps.Length == usualLengths[Month] // a month's average cannot be computed from the averages of its days
-	grid.Weigh = &tsdb.Weighing{Hold: hold, Until: l.s.Now().UnixMilli(), Detail: detail}
-	return grid
+	return points[0].Time
 }
 
 // noteDividedAggregates adds a note if an end of the period lies within a stored aggregate, whose sum cannot be divided.
@@ -167,7 +228,7 @@ func (l *loader) noteDividedAggregates(c *Content, steps Steps) {
 		thinned  int64
 	}{{"day (UTC)", oneDay, keep.Hours, thinned.HoursBefore}, {"hour", time.Hour, keep.Minutes, thinned.ReadingsBefore}, {"minute", time.Minute, keep.Raw, 0}} {
 		before := max(today.AddDate(0, 0, -int(stored.daysBack)).UnixMilli(), stored.thinned)
-		for _, end := range [...]int64{steps.from(), steps.to()} {
+		for _, end := range [...]int64{steps.From(), steps.To()} {
 			if end < before && end%stored.length.Milliseconds() != 0 {
 				c.notePast("readings have expired, so sums start and end at the nearest whole %s", stored.name)
 				return

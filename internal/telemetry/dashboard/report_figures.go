@@ -2,12 +2,12 @@ package dashboard
 
 import (
 	"cmp"
-	"context"
 	"math"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/telemetry/figure"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 )
 
@@ -25,22 +25,6 @@ func numberFormat(decimalComma bool) formatter {
 	return func(d history.Display, x float64) string {
 		return strings.TrimSpace(signs.Replace(d.Number(x)) + " " + d.Unit)
 	}
-}
-
-// dropGuesses keeps only the period's own readings in a line that is merely guessed to be sent on change.
-func (l *loader) dropGuesses(ctx context.Context, line *Line) error {
-	if !line.guessed {
-		return nil
-	}
-	grid := l.weighed(line, line.Steps.grid, 0, history.WeighedReadings)
-	points, err := line.channel.Aggregate(ctx, line.Steps.from(), line.Steps.to(), grid)
-	if err != nil {
-		return err
-	}
-	line.Points = nil
-	s := sampler{Steps: line.Steps, perStep: line.perStep, weighted: line.weighted}
-	s.each(points, 0, line.conversion, line.addPoint)
-	return nil
 }
 
 // figures returns the total, and then the stacks with the largest first. days follows each amount of the period.
@@ -120,8 +104,8 @@ func (l Line) lastState(end int64, zone *time.Location) lineFigure {
 	return lineFigure{words: "ended as " + l.final.state}
 }
 
-// figure sums up the line's points.
-func (l Line) figure() lineFigure {
+// summary sums up the line's points.
+func (l Line) summary() lineFigure {
 	if len(l.Points) == 0 {
 		return lineFigure{words: noReadings}
 	}
@@ -130,13 +114,20 @@ func (l Line) figure() lineFigure {
 		low, high, total = min(low, p.Mean()), max(high, p.Mean()), total+p.Mean()
 	}
 	if l.perStep == Sum && (l.combine == "" || l.combine == Sum) {
-		return lineFigure{"sum", []float64{tidy(total)}}
+		words := "sum"
+		if l.hasGaps {
+			words += " (with gaps)"
+		}
+		return lineFigure{words, []float64{figure.Tidy(total)}}
 	}
 	words := l.pointWords() + " of " + stepWords(l.Steps.Length)
 	if l.approximate {
 		words += " (" + partlyEstimated + ")"
 	}
-	return lineFigure{words, []float64{tidy(low), tidy(high)}}
+	if l.Steps.Length >= time.Hour && l.IsPartial() {
+		words += " (" + partlyCovered + ")"
+	}
+	return lineFigure{words, []float64{figure.Tidy(low), figure.Tidy(high)}}
 }
 
 // text returns the figure as an e-mail has it.

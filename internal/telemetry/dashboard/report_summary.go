@@ -14,6 +14,7 @@ import (
 	"golang.org/x/text/language"
 
 	"github.com/keepmq/keepmq/internal/telemetry/alarm"
+	"github.com/keepmq/keepmq/internal/telemetry/figure"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -66,7 +67,7 @@ func (d *deviceSummary) converted(v float64) float64 {
 	if !d.conversion.Changes() || math.IsInf(v, 0) {
 		return v
 	}
-	return tidy(d.conversion.Apply(v))
+	return figure.Tidy(d.conversion.Apply(v))
 }
 
 // add takes a reading or an aggregate. Of equal extremes, the one that was added first counts.
@@ -208,7 +209,7 @@ func (s *panelSummary) scan(ctx context.Context, channel string, fleet history.F
 	if err != nil {
 		return err
 	}
-	r := tsdb.Range{Channel: channel, From: hours.from(), To: hours.to(), Grid: hours.grid}
+	r := tsdb.Range{Channel: channel, From: hours.From(), To: hours.To(), Grid: hours.Grid}
 	r.Grid.Before = 1
 	if slices.ContainsFunc(s.devices, s.hasStates) {
 		r.Grid.Before = earlierReadings
@@ -264,7 +265,7 @@ func (s *panelSummary) openingValue(d *deviceSummary, points []tsdb.Point) (_ ts
 	if len(earlier) == 0 {
 		return tsdb.Point{}, false
 	}
-	onChange := statedSilence(d.Display.Meaning) == never
+	onChange := d.statement().Silence == never
 	return earlier[len(earlier)-1], onChange || s.hasStates(d) && d.holdsAt(earlier, start, next)
 }
 
@@ -384,7 +385,7 @@ func (s *panelSummary) readDetails(ctx context.Context, deadline time.Time) erro
 // Their extremes say nothing about the rest of it.
 func (s *panelSummary) stoppedEarly() (names []string) {
 	reporting := slices.DeleteFunc(slices.Clone(s.devices), func(d *deviceSummary) bool {
-		return d.lastHour == 0 || statedSilence(d.Display.Meaning) == never
+		return d.lastHour == 0 || d.statement().Silence == never
 	})
 	if len(reporting) == 0 {
 		return nil
@@ -465,10 +466,7 @@ func (s *panelSummary) computeFigure(ctx context.Context, d *deviceSummary) erro
 		d.computed = line.lastState(s.until(), s.period.zone())
 		return nil
 	}
-	if err := s.dropGuesses(ctx, &line); err != nil {
-		return err
-	}
-	d.computed = line.figure()
+	d.computed = line.summary()
 	return nil
 }
 
@@ -476,7 +474,7 @@ func (s *panelSummary) computeFigure(ctx context.Context, d *deviceSummary) erro
 // A device that is only part of a combination has a line if it gives cause for concern.
 func (s *panelSummary) mailFigures(format formatter) (all []Figure) {
 	for _, line := range s.combined {
-		all = append(all, Figure{line.Name, line.figure().text(format, line.Display)})
+		all = append(all, Figure{line.Name, line.summary().text(format, line.Display)})
 	}
 	for _, d := range s.devices {
 		if d.ownLine || d.concern > 0 {
@@ -498,7 +496,7 @@ func (s *panelSummary) table() reportTable {
 		if i < len(s.combined) {
 			line := s.combined[i]
 			w.Prose(line.Origin, line.Label(), line.Display.Unit, "", "", "", "")
-			line.figure().addCells(w)
+			line.summary().addCells(w)
 			return
 		}
 		d := s.devices[i-len(s.combined)]

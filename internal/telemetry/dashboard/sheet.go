@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -135,7 +136,7 @@ func (s *sheet) consumption(c *Consumption) {
 	}
 	names = append(names, "Estimated", "Exact start", "Doubtful")
 	s.header(append(names, s.dialTitles(c)...)...)
-	for i := range c.count() {
+	for i := range c.Count() {
 		s.Time(c.time(c.Edges[i]))
 		s.Time(c.time(c.Edges[i+1]))
 		for _, column := range columns {
@@ -145,7 +146,7 @@ func (s *sheet) consumption(c *Consumption) {
 		s.ExactTime(c.time(c.Edges[i]))
 		s.flag(c.Doubtful[i])
 		for _, dial := range c.dials {
-			s.dialReadings(dial.ofStep(i, c.count()))
+			s.dialReadings(dial.ofStep(i, c.Count()))
 		}
 		s.endRow()
 	}
@@ -171,7 +172,14 @@ func (s *sheet) series(c *Content) {
 			times[p.Time] = true
 		}
 	}
-	s.header(append(names, "Exact time")...)
+	names = append(names, "Exact time")
+	var partial []int // the lines that have a column for what their points cover
+	for i, line := range c.Lines {
+		if line.IsPartial() {
+			names, partial = append(names, "Time covered by "+line.Name+" (%)"), append(partial, i)
+		}
+	}
+	s.header(names...)
 	next := make([]int, len(c.Lines))
 	for _, at := range slices.Sorted(maps.Keys(times)) {
 		s.Time(time.UnixMilli(at))
@@ -184,6 +192,13 @@ func (s *sheet) series(c *Content) {
 			}
 		}
 		s.ExactTime(time.UnixMilli(at))
+		for _, i := range partial {
+			if shown := next[i] - 1; shown >= 0 && c.Lines[i].Points[shown].Time == at {
+				s.Number(math.Round(c.Lines[i].Covered[shown]*1000) / 10)
+			} else {
+				s.Text("")
+			}
+		}
 		s.endRow()
 	}
 }

@@ -6,9 +6,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/keepmq/keepmq/internal/telemetry/figure"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/rhythm"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
+
+// never is longer than any period, and later than any reading.
+const never = rhythm.Forever
 
 // sampledRhythms is how many devices of each type are sampled to find the age from which the others must be checked for silence.
 const sampledRhythms = 16
@@ -28,8 +33,8 @@ func (all agesByType) of(f *fleetChannel, source string) *typeAges {
 	if ages, ok := all[typ]; ok {
 		return ages
 	}
-	stated := statedSilence(f.units.MeaningOf(source))
-	all[typ] = &typeAges{oldest: never, stated: stated > 0, fresh: max(stated, minSilence)}
+	stated := f.stated(source).Statement().Silence
+	all[typ] = &typeAges{oldest: never, stated: stated > 0, fresh: max(stated, rhythm.MinSilence)}
 	return all[typ]
 }
 
@@ -37,7 +42,11 @@ func (all agesByType) of(f *fleetChannel, source string) *typeAges {
 // fleet's newest reading, which a panel shows with its own age.
 func (f *fleetChannel) summarise(ctx context.Context) (*summary, error) {
 	types := agesByType{}
+	var descriptions []figure.Description
 	s, err := f.summariseThose(ctx, func(l *tsdb.Latest) bool {
+		if d := f.stated(l.Source); !slices.Contains(descriptions, d) {
+			descriptions = append(descriptions, d)
+		}
 		ages := types.of(f, l.Source)
 		ages.oldest = min(ages.oldest, l.Last.Time)
 		if len(ages.sample) < sampledRhythms {
@@ -49,14 +58,8 @@ func (f *fleetChannel) summarise(ctx context.Context) (*summary, error) {
 		return nil, err
 	}
 	now := min(cmp.Or(s.newest, f.now), f.now) // one clock that is ahead must not silence all others
-	allFresh, onChange := true, false
-	var silences []int64
+	allFresh := true
 	for _, ages := range types {
-		silence := int64(0)
-		if ages.stated {
-			silence = ages.fresh
-		}
-		silences = append(silences, silence)
 		if f.isLarge && !ages.stated && now-ages.oldest > ages.fresh {
 			ages.fresh, err = f.shortestSilence(ctx, ages.sample)
 			if err != nil {
@@ -64,13 +67,11 @@ func (f *fleetChannel) summarise(ctx context.Context) (*summary, error) {
 			}
 		}
 		allFresh = allFresh && ages.oldest > 0 && now-ages.oldest <= ages.fresh
-		onChange = onChange || ages.fresh == never
 	}
 	if !allFresh {
 		s, err = f.summariseWithoutSilent(ctx, types, now)
 	}
-	slices.Sort(silences)
-	s.onChange, s.silences = onChange, slices.Compact(silences)
+	s.descriptions = descriptions
 	s.top, s.bottom = best(s.top, -1), best(s.bottom, 1)
 	return s, err
 }
@@ -91,7 +92,7 @@ func (f *fleetChannel) summariseWithoutSilent(ctx context.Context, types agesByT
 	}
 	return s, f.lastReadings(ctx, doubtful, func(name tsdb.Name, readings []tsdb.Point) {
 		l := tsdb.Latest{Name: name, Last: readings[len(readings)-1]}
-		if now-l.Last.Time <= cmp.Or(statedSilence(f.units.MeaningOf(name.Source)), silenceOf(readings, 0)) {
+		if now-l.Last.Time <= f.stated(name.Source).Statement().Of(tsdb.RhythmOf(readings), nil).Silence {
 			convert(&l.Last, f.conversion(f.units.Of(name.Source)))
 			f.addLatest(s, &l)
 			s.newest = max(s.newest, l.Last.Time)
@@ -129,9 +130,11 @@ func (f *fleetChannel) summariseThose(ctx context.Context, counts func(*tsdb.Lat
 // shortestSilence returns after how long the first of some devices would be silent.
 func (f *fleetChannel) shortestSilence(ctx context.Context, sources []string) (int64, error) {
 	var all []int64
-	err := f.lastReadings(ctx, sources, func(_ tsdb.Name, readings []tsdb.Point) { all = append(all, silenceOf(readings, 0)) })
+	err := f.lastReadings(ctx, sources, func(_ tsdb.Name, readings []tsdb.Point) {
+		all = append(all, rhythm.Statement{NeverRests: true}.Of(tsdb.RhythmOf(readings), nil).Silence)
+	})
 	if len(all) == 0 {
-		return unknownSilence, err
+		return rhythm.UnknownSilence, err
 	}
 	return slices.Min(all), err
 }
@@ -149,7 +152,7 @@ func (f *fleetChannel) lastReadings(ctx context.Context, sources []string, fn fu
 	for _, source := range sources {
 		wanted[source] = true
 	}
-	r := tsdb.Range{Channel: f.channel, From: never, To: never, Grid: tsdb.Grid{Step: 1, Before: rhythmReadings}}
+	r := tsdb.Range{Channel: f.channel, From: never, To: never, Grid: tsdb.Grid{Step: 1, Before: rhythm.Nearby + 1}}
 	r.Wants = func(source string) bool { return wanted[source] }
 	return fleet.Scan(ctx, r, func(name tsdb.Name, readings []tsdb.Point) error {
 		fn(name, readings)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/telemetry/figure"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -47,23 +48,11 @@ func (p Period) Step() time.Duration {
 
 // shortestStep returns the shortest step in which the period can be read for some devices.
 func (p Period) shortestStep(devices int) time.Duration {
-	const maxValues = 2_000_000
-	for _, step := range []time.Duration{time.Second, 10 * time.Second, time.Minute, 5 * time.Minute, 15 * time.Minute, time.Hour} {
-		steps := int(p.To.Sub(p.From) / step)
-		if steps < history.MaxPoints && (step >= time.Hour || steps*devices < maxValues) {
-			return step
-		}
-	}
-	return oneDay
+	return figure.ShortestStep(p.To.Sub(p.From), devices)
 }
 
-// Steps divide a period by the clocks of its zone, so their lengths can differ.
-type Steps struct {
-	Edges  []int64       // the start of each step and the end of the last, in Unix milliseconds
-	Length time.Duration // the usual one
-
-	grid tsdb.Grid // reads them, or the days of months; it is Exact if a step is cut
-}
+// Steps divide a period by the clocks of its zone.
+type Steps = figure.Steps
 
 // steps divides p. The first and the last step are cut to it, so that a total has nothing from outside.
 func (p Period) steps(length time.Duration) (Steps, error) {
@@ -73,30 +62,30 @@ func (p Period) steps(length time.Duration) (Steps, error) {
 	}
 	from := p.From.UnixMilli()
 	to := max(p.To.UnixMilli(), from+1)
-	s.grid.Exact = s.from() != from || s.to() != to
-	s.Edges[0], s.Edges[s.count()] = from, to
+	s.Grid.Exact = s.From() != from || s.To() != to
+	s.Edges[0], s.Edges[s.Count()] = from, to
 	return s, nil
 }
 
 // coveringSteps returns the whole steps that cover p.
 func (p Period) coveringSteps(length time.Duration) (s Steps, err error) {
-	s = Steps{Length: length, grid: tsdb.Grid{Step: length.Milliseconds()}}
+	s = Steps{Length: length, Grid: tsdb.Grid{Step: length.Milliseconds()}}
 	if length >= time.Hour {
-		s.grid.Zone = p.zone().String()
+		s.Grid.Zone = p.zone().String()
 	}
 	if length == usualLengths[Month] {
-		s.grid.Step = oneDay.Milliseconds()
-		for n := 0; n == 0 || s.to() < p.To.UnixMilli(); n++ {
+		s.Grid.Step = oneDay.Milliseconds()
+		for n := 0; n == 0 || s.To() < p.To.UnixMilli(); n++ {
 			s.Edges = append(s.Edges, startOf(Month, p.From.In(p.zone()), n).UnixMilli())
 		}
 		return s, nil
 	}
-	s.Edges, err = s.grid.Edges(p.From.UnixMilli(), max(p.To.UnixMilli(), p.From.UnixMilli()+1))
+	s.Edges, err = s.Grid.Edges(p.From.UnixMilli(), max(p.To.UnixMilli(), p.From.UnixMilli()+1))
 	if err != nil {
 		return s, err
 	}
-	if !slices.ContainsFunc(s.Edges, func(at int64) bool { return (at-s.from())%s.grid.Step != 0 }) {
-		s.grid.Zone, s.grid.Origin = "", s.from() // the same steps, which are quicker to read
+	if !slices.ContainsFunc(s.Edges, func(at int64) bool { return (at-s.From())%s.Grid.Step != 0 }) {
+		s.Grid.Zone, s.Grid.Origin = "", s.From() // the same steps, which are quicker to read
 	}
 	return s, nil
 }
@@ -111,19 +100,6 @@ func (c *Content) chosenLength(p Period) time.Duration {
 		c.notePast("this period has more than %d %ss, so it is shown by %s", maxChosenSteps, c.Step, calendarSteps[i])
 	}
 	return usualLengths[calendarSteps[i]]
-}
-
-func (s Steps) count() int  { return len(s.Edges) - 1 }
-func (s Steps) from() int64 { return s.Edges[0] }
-func (s Steps) to() int64   { return s.Edges[s.count()] }
-
-// index returns the step that has a time: -1 before the first, and their count after the last.
-func (s Steps) index(at int64) int {
-	i, isEdge := slices.BinarySearch(s.Edges, at)
-	if isEdge {
-		return i
-	}
-	return i - 1
 }
 
 // stepWords names the length of a step.

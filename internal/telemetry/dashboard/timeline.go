@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/rhythm"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -18,9 +19,8 @@ const (
 	// A line distinguishes at most this many numbers and this many names.
 	maxNumbers = 6
 	maxNames   = 9
-	minOutage  = time.Minute
 	// earlierReadings is how many readings before a period show how the device reports.
-	earlierReadings = 8
+	earlierReadings = rhythm.Nearby + 1
 )
 
 // The states that stand for many.
@@ -55,14 +55,11 @@ type timeline struct {
 	panel    Panel
 	line     *Line
 	from, to int64 // Unix milliseconds
-	silence  int64 // see statedSilence
 	exact    bool  // it fills the line's stretches too
 
-	previous  *tsdb.Point
-	state     int     // the index of the previous reading's
-	intervals []int64 // between the latest readings, up to three
-	repeats   int     // readings that changed nothing
-	changes   int
+	previous *tsdb.Point
+	state    int              // the index of the previous reading's
+	readings []rhythm.Reading // the latest, up to the previous one
 
 	run     *stateRun // the latest, which is not drawn yet
 	columns [Slots / columnSlots]timelineColumn
@@ -70,7 +67,7 @@ type timeline struct {
 
 func (l *loader) fillStates(ctx context.Context, c *Content, line *Line) error {
 	t := &timeline{panel: c.Panel, line: line, from: l.period.From.UnixMilli(), to: l.period.To.UnixMilli()}
-	t.silence, t.exact = statedSilence(line.Display.Meaning), l.download
+	t.exact = l.download
 	if line.OtherUnit {
 		t.panel.Thresholds = nil
 	}
@@ -94,7 +91,7 @@ func (l *loader) fillStates(ctx context.Context, c *Content, line *Line) error {
 			return ctx.Err()
 		})
 	})
-	t.closeAt(l.until())
+	t.closeAt(l.until(), nil)
 	if t.previous != nil && (line.final.state == ManyNumbers || line.final.state == OtherNames) {
 		line.final.state = line.Display.Text(*t.previous)
 	}
@@ -147,55 +144,59 @@ func lastReadings(v tsdb.View, from, to int64) (last []tsdb.Point, err error) {
 
 // add ends the previous reading's state, and starts that of p.
 func (t *timeline) add(p tsdb.Point) {
+	r := rhythm.Reading{Value: p.Mean()}
+	if p.Count == 0 {
+		r.Value, r.IsText = rhythm.ValueOfText(p.Text), true
+	}
+	if t.previous != nil {
+		r.Pause = p.Time - t.previous.Time
+	}
 	convert(&p, t.line.conversion)
-	t.closeAt(p.Time)
+	t.closeAt(p.Time, []rhythm.Reading{r})
+	if len(t.readings) == 4*earlierReadings {
+		t.readings = slices.Delete(t.readings, 0, 3*earlierReadings)
+	}
+	t.readings = append(t.readings, r)
 	if t.previous == nil {
 		t.previous, t.state = new(p), t.stateOf(p)
 		return
 	}
-	t.intervals = append(t.intervals[max(len(t.intervals)-2, 0):], p.Time-t.previous.Time)
-	state := t.state
 	if p.Sum != t.previous.Sum || p.Residue != t.previous.Residue || p.Text != t.previous.Text || p.Count != t.previous.Count {
-		state = t.stateOf(p)
+		t.state = t.stateOf(p)
 	}
-	if state == t.state {
-		t.repeats++
-	} else {
-		t.changes++
-	}
-	*t.previous, t.state = p, state
+	*t.previous = p
 }
 
-// heldUntil returns when the previous reading's state ends, if the next reading comes at end. A device that reports changes only
-// keeps its state however long it is silent. One that repeats its state loses it after five missed reports.
-func (t *timeline) heldUntil(end int64) int64 {
-	if t.silence > 0 {
-		end = min(end, t.previous.Time+t.silence)
-	} else if periodic := t.repeats >= 3 && t.repeats > t.changes; periodic {
-		usual := slices.Max(t.intervals)
-		if end-t.previous.Time > max(5*usual, minOutage.Milliseconds()) {
-			end = t.previous.Time + usual
-		}
+// heldUntil returns when the previous reading's state ends, at end or before. next has the reading at that time, if there is one.
+// A state that was never repeated holds, because that is how most devices send states.
+func (t *timeline) heldUntil(end int64, next []rhythm.Reading) int64 {
+	gap, stated := end-t.previous.Time, t.line.statement()
+	if stated.Silence == 0 && gap <= rhythm.MinSilence {
+		return end
 	}
-	return end
+	h := stated.Of(t.readings, next)
+	if stated.Silence == 0 && (h.Habit == rhythm.OnChange || len(t.readings) == 1) {
+		return end
+	}
+	return t.previous.Time + h.Over(gap)
 }
 
 // holdsAt reports whether a timeline that starts at a time begins with the last of some earlier readings. The next one comes at next.
 func (l Line) holdsAt(earlier []tsdb.Point, start, next int64) bool {
 	l.States = nil
-	t := &timeline{line: &l, from: start, to: next, silence: statedSilence(l.Display.Meaning)}
+	t := &timeline{line: &l, from: start, to: next}
 	for _, p := range earlier {
 		t.add(p)
 	}
-	return t.previous != nil && t.heldUntil(next) > start
+	return t.previous != nil && t.heldUntil(next, nil) > start
 }
 
 // closeAt lets the previous reading's state last until a time, if it holds that long.
-func (t *timeline) closeAt(end int64) {
+func (t *timeline) closeAt(end int64, next []rhythm.Reading) {
 	if t.previous == nil {
 		return
 	}
-	end = t.heldUntil(end)
+	end = t.heldUntil(end, next)
 	if end <= t.from && t.previous.Time < t.from {
 		return
 	}

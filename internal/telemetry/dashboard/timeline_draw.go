@@ -16,6 +16,11 @@ type Share struct {
 	Top, Bottom float64
 }
 
+// A timeSpan is a time in Unix milliseconds.
+type timeSpan struct{ from, to int64 }
+
+func (s timeSpan) length() int64 { return s.to - s.from }
+
 // A stateRun is a time in which the channel had one state without a break.
 type stateRun struct {
 	timeSpan

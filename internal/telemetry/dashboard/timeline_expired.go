@@ -39,13 +39,13 @@ func (t *timeline) addExpired(v tsdb.View, c *Content) error {
 	}
 	for _, p := range slices.Concat(before, points) {
 		if p.Min != p.Max { // an aggregate without a trace, whose average is no state
-			t.closeAt(p.Time)
+			t.closeAt(p.Time, nil)
 			t.previous = nil
 			continue
 		}
 		t.add(tsdb.Point{Time: p.Time, Sum: p.Min, Min: p.Min, Max: p.Min, Count: 1})
 	}
 	// Slots repeat a state even if the device reports only changes, so they do not show how the device reports.
-	t.repeats, t.changes = 0, 0
+	t.readings = t.readings[max(len(t.readings)-1, 0):]
 	return nil
 }

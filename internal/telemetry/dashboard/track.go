@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/telemetry/rhythm"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -70,15 +71,15 @@ func (l *loader) fillTrack(ctx context.Context, row *Row) error {
 		points = slices.DeleteFunc(points, func(p tsdb.Point) bool { return p.Max-p.Min > 1 })
 		degrees[i] = slices.DeleteFunc(points, func(p tsdb.Point) bool { return p.Time < from || p.Time >= to })
 	}
-	row.Track = trackOf(degrees[0], degrees[1], max(maxGap(degrees[0], grid.Step), minSilence))
+	row.Track = trackOf(degrees[0], degrees[1], grid.Step)
 	return nil
 }
 
-// trackOf pairs latitudes with longitudes, and starts a new part after each time without a position that is longer than gap.
-func trackOf(latitudes, longitudes []tsdb.Point, gap int64) (parts [][]Fix) {
-	previous := -never
-	for _, latitude := range latitudes {
-		apart := func(i int) time.Duration { return longitudes[i].At().Sub(latitude.At()).Abs() }
+// trackOf pairs latitudes with longitudes, and starts a new part after each silence. The points are the last of each step.
+func trackOf(latitudes, longitudes []tsdb.Point, step int64) (parts [][]Fix) {
+	readings, heldUntil := tsdb.RhythmOf(latitudes), -never
+	for i, latitude := range latitudes {
+		apart := func(n int) time.Duration { return longitudes[n].At().Sub(latitude.At()).Abs() }
 		for len(longitudes) > 1 && apart(1) <= apart(0) {
 			longitudes = longitudes[1:]
 		}
@@ -89,12 +90,13 @@ func trackOf(latitudes, longitudes []tsdb.Point, gap int64) (parts [][]Fix) {
 		if place == nil {
 			continue
 		}
-		if latitude.Time-previous > gap {
+		if latitude.Time > heldUntil {
 			parts = append(parts, nil)
 		}
 		last := &parts[len(parts)-1]
 		*last = append(*last, Fix{latitude.Time, place.Latitude, place.Longitude})
-		previous = latitude.Time
+		h := rhythm.Statement{NeverRests: true}.Of(readings[:i+1], readings[i+1:])
+		heldUntil = latitude.Time + max(rhythm.MissedReports*max(h.Interval, step), rhythm.MinSilence)
 	}
 	return parts
 }

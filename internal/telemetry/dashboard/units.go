@@ -37,7 +37,7 @@ func (u *unitChoice) target(channel, own string) string {
 // value returns a reading as the panel shows it.
 func (u *unitChoice) value(channel string, display history.Display, last *tsdb.Point) Value {
 	target := u.target(channel, display.Unit)
-	v := Value{Display: display, Last: last}
+	v := Value{Display: display, Last: last, own: display}
 	v.conversion, _ = unit.Between(display.Unit, target) // a channel without a unit is taken to be in the panel's
 	if v.conversion.Changes() {
 		v.Display.Decimals, v.Display.States = nil, nil // they are for the channel's own unit

@@ -12,6 +12,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/device/jsonata"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/rhythm"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -46,7 +47,7 @@ type Evaluator struct {
 	Cost int
 	// Follows, if the future is known, reports whether a slot has another reading up to some time.
 	Follows func(slot int, until int64) bool
-	// AnyRhythm makes a reading count as stale only if it would be stale at any reporting interval of its channel.
+	// AnyRhythm makes a reading count as stale only by what its type states.
 	AnyRhythm bool
 
 	program *Program
@@ -268,7 +269,7 @@ func (e *Evaluator) Input(i int) (any, error) {
 		return e.lacking(in, BadInput)
 	case !s.Exists:
 		return e.lacking(in, Missing)
-	case span > e.maxAge(in, s):
+	case e.isStale(in, s, span):
 		return e.lacking(in, Stale)
 	case in.Access != jsonata.Since:
 		return valueOf(s), nil
@@ -280,15 +281,19 @@ func (e *Evaluator) Input(i int) (any, error) {
 	return float64(max(span, 0)) / 1000, nil
 }
 
-// maxAge returns after how many milliseconds an input's sample is stale.
-func (e *Evaluator) maxAge(in *input, s Sample) int64 {
-	switch {
-	case !in.adapts:
-		return in.maxAge
-	case e.AnyRhythm:
-		return LongestDefaultAge.Milliseconds()
+// isStale reports whether an input's sample no longer holds after some milliseconds.
+func (e *Evaluator) isStale(in *input, s Sample, span int64) bool {
+	if !in.adapts {
+		return span > in.maxAge
 	}
-	return s.defaultAge()
+	if span <= shortestAge || e.AnyRhythm {
+		return false
+	}
+	h := s.hold(in.stated, e.now[in.index])
+	if in.spreadsPresent && h.IsQuiet() { // the value that ends the gap did not hold during it
+		return span > max(rhythm.MissedReports*h.Grace, shortestAge) || h.Habit == rhythm.OnChange && span > rhythm.UnknownSilence
+	}
+	return span > h.Silence
 }
 
 // isQueued reports whether the time since a sample reflects only when messages arrived. After an outage, the first message

@@ -19,6 +19,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/device/jsonata"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/rhythm"
 )
 
 // Limits of one device type.
@@ -26,9 +27,6 @@ const (
 	MaxFormulas = 32
 	maxChannels = 128 // that its formulas read or compute
 )
-
-// missedReports is the number of stated intervals after which an input is stale. Dashboards use the same number to call a device silent.
-const missedReports = 4
 
 // A Program is the compiled formulas of one device type. It is not changed once it is made.
 type Program struct {
@@ -59,8 +57,11 @@ type input struct {
 	index    int   // a slot, or an index into Program.Metadata
 	maxAge   int64 // in milliseconds
 	adapts   bool  // the rhythm of its readings takes the place of maxAge
-	mayFail  bool  // it has missing values
-	bridges  bool  // it is the start of a difference, which also holds across a bad reading
+	stated   rhythm.Statement
+	// spreadsPresent says that it is the $since of a channel whose present value the formula reads, other than for a difference.
+	spreadsPresent bool
+	mayFail        bool // it has missing values
+	bridges        bool // it is the start of a difference, which also holds across a bad reading
 }
 
 // Compile checks and compiles the formulas among a type's meanings. It returns nil if there are none.
@@ -158,7 +159,11 @@ func (p *Program) compile(meanings reading.Meanings, name string) (*compiled, er
 				return nil, errs.E(errs.Invalid, "formula of %s: %v", quoted, err)
 			}
 			in.index = p.slot(channel)
-			in.maxAge, in.adapts = maxAge(stated, meanings.Of(channel))
+			if m := meanings.Of(channel); m != nil {
+				in.stated = m.Statement(m.Unit)
+			}
+			in.maxAge, in.adapts = maxAge(stated, in.stated)
+			in.spreadsPresent = x.Access == jsonata.Since && !x.Divisor && reads(expression, x.Name, jsonata.Current)
 			in.bridges = x.Access != jsonata.Current && reads(expression, x.Name, jsonata.Current) && reads(expression, x.Name, jsonata.Previous)
 			in.mayFail = meanings.Of(channel) != nil && len(meanings.Of(channel).Missing) > 0 && !in.onChange()
 			p.failures[FailureChannel(channel)] = in.index
@@ -232,18 +237,16 @@ func (p *Program) Watches(channel string) bool {
 	return isInput && len(FailureChannel(channel)) <= reading.MaxName
 }
 
-// maxAge returns after how many milliseconds an input is stale. m may be nil. adapts is true if neither f nor m states a limit.
-func maxAge(f *reading.Formula, m *reading.Meaning) (_ int64, adapts bool) {
+// maxAge returns after how many milliseconds an input is stale. adapts is true if neither the formula nor the input's type states a limit.
+func maxAge(f *reading.Formula, input rhythm.Statement) (_ int64, adapts bool) {
 	age, stated := f.Age()
 	switch {
-	case m != nil && m.Reports == reading.OnChange:
+	case input.Silence == rhythm.Forever:
 		return math.MaxInt64, false
 	case stated:
 		return age.Milliseconds(), false
-	case m != nil && m.Reports != "":
-		return missedReports * m.Interval().Milliseconds(), false
 	}
-	return 0, true
+	return input.Silence, input.Silence == 0
 }
 
 func (p *Program) slot(channel string) int {

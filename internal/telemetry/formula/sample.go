@@ -2,25 +2,33 @@ package formula
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/rhythm"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// Times, in milliseconds, for judging a channel whose type does not say how often it reports.
 const (
+	// shortestAge is the least age at which an input is stale, in milliseconds, unless its type says how often it reports. A formula cannot
+	// look at later readings, which would show that a device has changed to a longer interval.
 	shortestAge = int64(20 * time.Minute / time.Millisecond)
-	// longestPause is the longest time between two readings that counts as a rhythm: an hour, and some delay.
-	longestPause = int64(65 * time.Minute / time.Millisecond)
 	// shortestSpan is the least time between two arrivals that says anything about their readings.
 	shortestSpan = 1000
-	// rhythmPauses is how many pauses are needed to establish a rhythm. A device may send twice when it starts.
-	rhythmPauses = 3
+	// rememberedReadings is how many earlier readings a Sample has as evidence of its rhythm.
+	rememberedReadings = 8
 )
 
-// LongestDefaultAge is the longest time after which such a channel's reading becomes stale.
-const LongestDefaultAge = time.Duration(longestPause) * time.Millisecond * 5 / 2
+// LateReach is for how long after late readings their formulas are computed again, because other readings may use them as inputs.
+const LateReach = 24 * time.Hour
+
+// An earlierReading is a rhythm.Reading in less space.
+type earlierReading struct {
+	_     struct{} `cbor:",toarray"`
+	Pause float32  // in milliseconds, until the reading after it; 0: there is no such reading
+	Value float32
+}
 
 // A Sample is one reading, with what is known of those before it. The zero Sample stands for none.
 type Sample struct {
@@ -38,8 +46,8 @@ type Sample struct {
 	FailedAt int64
 	// Pause is the last pause of a second or more between two readings, and Usual follows those pauses slowly. They are 0 at first.
 	Pause, Usual int64
-	// Longest is the longest recent pause, and Pauses counts the pauses up to rhythmPauses.
-	Longest, Pauses int32
+	// Earlier has the readings before it, the latest first. Those within a second count as one.
+	Earlier [rememberedReadings]earlierReading
 }
 
 // SampleOf returns the sample of a stored reading.
@@ -72,15 +80,12 @@ func (s Sample) FollowedBy(next Sample) Sample {
 	}
 	span := next.Time - s.Time
 	next.Pause, next.Usual, next.Queued = cmp.Or(s.Pause, 1), s.Usual, s.isSoon(span)
-	next.Longest, next.Pauses = s.Longest, min(s.Pauses+1, rhythmPauses)
+	next.Earlier = s.Earlier
 	if span < shortestSpan {
 		return next
 	}
-	recent := span
-	if span > longestPause { // a silence
-		recent = longestPause * 2 / 5
-	}
-	next.Longest = max(int32(recent), s.Longest-s.Longest/10)
+	copy(next.Earlier[1:], s.Earlier[:])
+	next.Earlier[0] = earlierReading{Pause: float32(span), Value: s.rhythmValue()}
 	next.Pause, next.Usual = span, span
 	if s.Usual != 0 { // neither an outage nor the burst after it may be mistaken for the rhythm
 		next.Usual = min(max(span, s.Usual-s.Usual/20), 2*s.Usual)
@@ -88,13 +93,29 @@ func (s Sample) FollowedBy(next Sample) Sample {
 	return next
 }
 
-// defaultAge returns after how many milliseconds the reading is stale. That allows for one reading that is lost.
-func (s Sample) defaultAge() int64 {
-	age := max(shortestAge, int64(s.Longest)*5/2)
-	if s.Pauses < rhythmPauses {
-		return max(age, longestPause)
+func (s Sample) rhythmValue() float32 {
+	if s.Text != "" {
+		return float32(rhythm.ValueOfText(s.Text))
 	}
-	return age
+	return float32(s.Number)
+}
+
+// hold returns how long the reading holds. next is the channel's following reading, if it Exists.
+func (s Sample) hold(stated rhythm.Statement, next Sample) rhythm.Hold {
+	var space [rememberedReadings + 2]rhythm.Reading
+	all, isText, pause := space[:0], s.Text != "", int64(0)
+	for _, r := range slices.Backward(s.Earlier[:]) {
+		if r.Pause != 0 {
+			all = append(all, rhythm.Reading{Pause: pause, Value: float64(r.Value), IsText: isText})
+			pause = int64(r.Pause)
+		}
+	}
+	all = append(all, rhythm.Reading{Pause: pause, Value: float64(s.rhythmValue()), IsText: isText})
+	n := len(all)
+	if next.Exists {
+		all = append(all, rhythm.Reading{Pause: next.Time - s.Time, Value: float64(next.rhythmValue()), IsText: next.Text != ""})
+	}
+	return stated.Of(all[:n], all[n:])
 }
 
 // isSoon reports whether a message that arrives some milliseconds after this one has probably waited.

@@ -89,7 +89,7 @@ func withFailure(s, failure formula.Sample) formula.Sample {
 
 // sampleBefore returns a channel's last reading before some time, with the rhythm of the few before it. It searches in spans that grow.
 func sampleBefore(v tsdb.View, end int64) (s formula.Sample, err error) {
-	const enough, most, lookBack = 4, 32, 6 * 60 * 60 * 1000
+	const enough, most, lookBack = 9, 32, 7 * dayMillis
 	last, hasReadings, err := v.Last()
 	if err != nil {
 		return s, err

@@ -98,7 +98,7 @@ func (x *lateComputation) spareExpired(ctx context.Context, channel string) erro
 }
 
 // filledUntil returns the time up to which other readings may use the period's readings as their latest inputs.
-func (x *lateComputation) filledUntil() int64 { return x.To + formula.LongestDefaultAge.Milliseconds() }
+func (x *lateComputation) filledUntil() int64 { return x.To + formula.LateReach.Milliseconds() }
 
 // readsAny reports whether a formula reads the channel of one of some others.
 func readsAny(p *formula.Program, others []*formula.Program) bool {

@@ -51,7 +51,11 @@ func (f MeaningForm) String() string {
 // Parse returns the checked meaning.
 func (f MeaningForm) Parse() (_ *reading.Meaning, err error) {
 	m := &reading.Meaning{SentUnit: strings.TrimSpace(f.SentUnit), DecimalMark: f.DecimalMark, Reports: strings.TrimSpace(f.Reports)}
-	if f.Kind != AutoKind {
+	switch f.Kind {
+	case AutoKind:
+	case reading.KindNumber.Words():
+		m.Kind = reading.KindNumber
+	default:
 		m.Kind = reading.Kind(f.Kind)
 	}
 	if f.Scale != "" {

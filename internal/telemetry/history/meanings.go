@@ -77,14 +77,14 @@ func readMeanings(ctx context.Context, tx *store.Tx, org auth.OrgID) (reading.Ty
 
 // forRecording returns the part of a display that affects the recorded values, or nil.
 func (d Display) forRecording() *reading.Meaning {
-	if d.Meaning == nil && d.Formula == nil {
+	if d.Meaning == nil && d.Formula == nil && d.Unit == "" {
 		return nil
 	}
 	m := *cmp.Or(d.Meaning, &reading.Meaning{})
 	if m.SentUnit == "" && m.IsNumeric() && !m.Scales() {
 		m.SentUnit = d.Unit
 	}
-	m.Formula = d.Formula
+	m.Formula, m.Unit = d.Formula, d.Unit
 	return &m
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -19,7 +20,7 @@ func (c Channel) Query(ctx context.Context, from, to time.Time, step time.Durati
 	}
 	add := func(points []tsdb.Point) error {
 		if all = append(all, points...); len(all) > MaxPoints {
-			return errTooManyPoints()
+			return ErrTooManyPoints()
 		}
 		return ctx.Err()
 	}
@@ -65,4 +66,26 @@ func (c Channel) Last(ctx context.Context) (last *tsdb.Point, err error) {
 		return err
 	})
 	return last, err
+}
+
+// ErrTooManyPoints returns the error for an answer beyond MaxPoints.
+func ErrTooManyPoints() error {
+	return errs.E(errs.Invalid, "the answer has more than %d points; choose a larger step or a shorter period, or export the readings", MaxPoints)
+}
+
+// IsCounter reports whether the type of the channel's device states that it is a counter.
+func (c Channel) IsCounter(ctx context.Context) (bool, error) {
+	all, err := c.r.s.Meanings(ctx, c.r.org)
+	device, isDevice := c.Owner().Device()
+	if err != nil || !isDevice {
+		return false, err
+	}
+	m := all[device.Type].Of(c.Channel)
+	return m != nil && m.Kind == reading.KindCounter, nil
+}
+
+// Display is Reader.Displays for one channel.
+func (c Channel) Display(ctx context.Context) (Display, error) {
+	all, err := c.r.Displays(ctx, c)
+	return all[c.Name], err
 }

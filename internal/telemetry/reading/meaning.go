@@ -10,6 +10,8 @@ import (
 	"github.com/keepmq/keepmq/internal/base/duration"
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/base/unit"
+	"github.com/keepmq/keepmq/internal/telemetry/rhythm"
 )
 
 // A Kind classifies the values of a channel.
@@ -17,14 +19,27 @@ type Kind string
 
 // The kinds. They are stored, and appear in the API.
 const (
-	KindNumber  Kind = "number"
+	KindNumber  Kind = "number"  // a measurement, which holds until the next
+	KindAmount  Kind = "amount"  // for an interval, such as the kWh of a quarter hour; amounts are added up
+	KindEvent   Kind = "event"   // it happens at its time, and does not hold
 	KindText    Kind = "text"    // recorded as it is written, even if it looks like a number
 	KindCounter Kind = "counter" // a number that only rises, except when it is reset
 	KindState   Kind = "state"   // one of a few values, whose average means nothing
 )
 
 // Kinds lists the kinds that a type can state.
-var Kinds = []Kind{KindNumber, KindText, KindCounter, KindState}
+var Kinds = []Kind{KindNumber, KindCounter, KindAmount, KindState, KindEvent, KindText}
+
+// Words returns the kind as a sentence names it.
+func (k Kind) Words() string {
+	switch k {
+	case KindNumber:
+		return "measurement"
+	case KindAmount:
+		return "amount for an interval"
+	}
+	return string(k)
+}
 
 // The decimal marks of numbers that are sent as texts.
 const (
@@ -63,6 +78,8 @@ type Meaning struct {
 	List List `json:"list,omitzero"`
 	// Formula is set for recording only. It is stored beside the Meaning, so that programs which do not know it leave it alone.
 	Formula *Formula `json:"formula,omitempty"`
+	// Unit is set for recording only. It is the one that the channel is recorded in, as its type states it.
+	Unit string `json:"-" cbor:"unit,omitempty"`
 }
 
 // A Formula computes a channel from others. Package formula gives it its meaning. Its JSON form is stored.
@@ -87,7 +104,7 @@ func (m Meaning) Scales() bool { return m.Scale != 0 && m.Scale != 1 || m.Offset
 
 // IsNumeric reports whether the channel has only numbers.
 func (m Meaning) IsNumeric() bool {
-	return m.Kind == KindNumber || m.Kind == KindCounter || m.Scales() || m.SentUnit != "" || m.DecimalMark != ""
+	return m.Kind == KindNumber || m.Kind == KindCounter || m.Kind == KindAmount || m.Scales() || m.SentUnit != "" || m.DecimalMark != ""
 }
 
 // Interval returns the time that Reports states, or 0.
@@ -99,18 +116,32 @@ func (m Meaning) Interval() time.Duration {
 	return interval
 }
 
+// Statement returns what m and the channel's unit say about how long a reading holds.
+func (m Meaning) Statement(unitName string) rhythm.Statement {
+	s := rhythm.Statement{NeverRests: unit.IsTemperature(unitName) || m.Kind == KindCounter, Amounts: m.Kind == KindAmount}
+	switch {
+	case m.Kind == KindEvent:
+		s.Silence = rhythm.Instant
+	case m.Reports == OnChange:
+		s.Silence = rhythm.Forever
+	case m.Reports != "":
+		s.Silence = max(rhythm.MissedReports*m.Interval().Milliseconds(), rhythm.MinSilence)
+	}
+	return s
+}
+
 // Check reports the first field that is wrong.
 func (m Meaning) Check() error {
 	size := math.Abs(m.Scale)
 	switch {
 	case m.Kind != "" && !slices.Contains(Kinds, m.Kind):
-		return errs.E(errs.Invalid, "kind must be number, text, counter, state or auto")
+		return errs.E(errs.Invalid, "kind must be number (a measurement), counter, amount, state, event, text or auto")
 	case math.IsNaN(size) || size > maxScale || size != 0 && size < 1/maxScale:
 		return errs.E(errs.Invalid, "scale must have a size from 1e-18 to 1e18")
 	case math.IsNaN(m.Offset) || math.Abs(m.Offset) > maxScale:
 		return errs.E(errs.Invalid, "offset must be from -1e18 to 1e18")
-	case m.IsNumeric() && (m.Kind == KindText || m.Kind == KindState):
-		return errs.E(errs.Invalid, "a %s has no scale, offset, sent unit or decimal mark; remove them, or choose the kind number", m.Kind)
+	case m.IsNumeric() && (m.Kind == KindText || m.Kind == KindState || m.Kind == KindEvent):
+		return errs.E(errs.Invalid, "the kind %s has no scale, offset, sent unit or decimal mark; remove them, or choose the kind number", m.Kind)
 	case m.Kind == KindCounter && m.Scale < 0:
 		return errs.E(errs.Invalid, "the scale of a counter must be positive, or it would fall; choose the kind number")
 	case len(m.SentUnit) > MaxUnit || !safetext.IsLine(m.SentUnit, MaxUnit):

@@ -47,10 +47,12 @@ func (a *aggregation) of(from, to int64) ([]Point, error) {
 			points[i].Trace = nil
 		}
 	}
-	if a.cal.Weigh != nil && !a.cal.Latest && len(points) <= a.limit {
-		if err := a.weigher.weigh(a, points); err != nil {
+	if a.cal.ByTime != nil && !a.cal.Latest && len(points) <= a.limit {
+		weighed, err := a.weigher.weigh(a, points)
+		if err != nil {
 			return nil, err
 		}
+		points = weighed
 	}
 	return a.withNeighbours(points)
 }

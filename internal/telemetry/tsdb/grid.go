@@ -19,8 +19,8 @@ type Grid struct {
 	Months bool
 	// Exact cuts the first and the last period to the time that is asked for, which is otherwise widened.
 	Exact bool
-	// Weigh, unless it is nil, asks for time-weighted averages; see Point.WeightedMean. It excludes Latest.
-	Weigh *Weighing `cbor:",omitempty"`
+	// ByTime, unless it is nil, asks for the Weight of each point. It excludes Latest. A store of an earlier release ignores it.
+	ByTime *Weighing `cbor:",omitempty"`
 	// Latest asks for the last number of each period, at its own time, instead of an aggregate.
 	// Where readings have expired, that is a stored aggregate, in the middle of its time.
 	Latest bool

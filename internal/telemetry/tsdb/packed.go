@@ -27,6 +27,7 @@ const (
 	packedTrace
 	packedEstimated
 	packedOutside
+	packedWeight
 )
 
 func flagIf(set bool, flag byte) byte {
@@ -95,6 +96,12 @@ func packPoint(b []byte, since int64, p *Point) []byte {
 		b = packFloats(b, t.First, t.Last, t.Peaks)
 		b = append(b, flagIf(t.Unordered, 1))
 	}
+	if w := p.Weight; w != nil {
+		b[at] |= packedWeight
+		b = packIntegers(b, w.End-p.Time, w.Since-p.Time, w.Covered, int64(w.Slots))
+		b = packFloats(b, w.Average, w.Last, w.Opening)
+		b = append(b, flagIf(w.Quiet, 1))
+	}
 	return b
 }
 
@@ -113,6 +120,10 @@ func (d *decoder) unpackPoint(since int64) Point {
 	if flags&packedTrace != 0 {
 		p.Trace = &Trace{Count: d.signed(), FirstAt: d.signed(), LastAt: d.signed(), Resets: d.signed(),
 			First: d.unpackFloat(), Last: d.unpackFloat(), Peaks: d.unpackFloat(), Unordered: d.number() != 0}
+	}
+	if flags&packedWeight != 0 {
+		p.Weight = &Weight{End: p.Time + d.signed(), Since: p.Time + d.signed(), Covered: d.signed(), Slots: uint64(d.signed()),
+			Average: d.unpackFloat(), Last: d.unpackFloat(), Opening: d.unpackFloat(), Quiet: d.number() != 0}
 	}
 	return p
 }

@@ -43,6 +43,11 @@ func (r restartedView) zeroAt(at int64) (zero float64) {
 
 // lowered returns p with zero subtracted from each of its numbers.
 func lowered(p Point, zero float64) Point {
+	if p.Weight != nil && zero != 0 {
+		w := *p.Weight
+		w.Average, w.Last, w.Opening = tidy(w.Average-zero), tidy(w.Last-zero), tidy(w.Opening-zero)
+		p.Weight = &w
+	}
 	if p.Count == 0 || zero == 0 {
 		return p
 	}

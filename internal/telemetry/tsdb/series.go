@@ -76,7 +76,8 @@ type Point struct {
 	Sum, Min, Max float64
 	Count         int64 // 0 for a text
 	Text          string
-	Trace         *Trace `cbor:",omitempty"` // of an aggregate, or nil; see Grid.Traced
+	Trace         *Trace  `cbor:",omitempty"` // of an aggregate, or nil; see Grid.Traced
+	Weight        *Weight `cbor:",omitempty"` // see Grid.ByTime. With it, a Count of 0 means that only earlier readings held.
 }
 
 // At returns the point's time in UTC.
@@ -120,16 +121,6 @@ func (p Point) Mean() float64 {
 		return p.Min
 	}
 	return min(max(tidy(p.Sum/float64(p.Count)), p.Min), p.Max)
-}
-
-// WeightedMean returns the average of a point from a grid with Weigh. Unlike Mean, it can lie beyond
-// Min and Max, because an earlier reading holds until the first of the period.
-func (p Point) WeightedMean() float64 {
-	weighted, plain := p.Sum/float64(p.Count), p.Mean()
-	if math.IsInf(weighted, 0) || math.IsNaN(weighted) || math.Abs(weighted-plain) <= math.Abs(plain)*1e-12 {
-		return plain
-	}
-	return tidy(weighted)
 }
 
 // Plus returns the aggregate of the numbers in p and q, at the time of p if that has any.

@@ -1,111 +1,150 @@
 package tsdb
 
-import "slices"
+import (
+	"math/bits"
+	"slices"
+
+	"github.com/keepmq/keepmq/internal/telemetry/rhythm"
+)
 
 // Time-weighted averages
 //
-// A reading holds until the next one (last observation carried forward), also across the border of a period.
-// A period's average is the integral of the held values, divided by the time that they cover. For example:
+// A reading holds until the next one (last observation carried forward), also across the border of a period, unless package
+// rhythm finds the gap a silence. A period's average is the integral of the held values, divided by the time that they cover:
 //
 //	readings   1 kW at 0:00, 0:15 and 0:30, then 13 kW every 10 s from 0:45
 //	average    (45 min × 1 kW + 15 min × 13 kW) / 60 min = 4 kW, where that of the 93 readings is 12.6 kW
 //
-// Two exceptions keep it from making data up:
+// There is one exception. If a timer reports about once in a period or less often, there is nothing to average: the period has
+// the value of its one reading.
 //
-//  1. A silence is left out. The reading before it holds only for as long as the one before that did.
-//  2. If a device reports about once in a period or less often, there is nothing to average: the period
-//     has the value of its one reading.
-//
-// Both depend only on the readings nearby, so a period has the same average whichever others are asked for.
+// All this depends only on the readings nearby, so a period has the same average whichever others are asked for.
 
-// Forever is the Hold of a channel that is sent only on change.
-const Forever = int64(1) << 48
-
-const (
-	// Unless a Hold is given, a silence is an interval longer than shortestSilence, and also longer than silentIntervals times the
-	// second longest of the nearIntervals on each side. Using the second longest keeps two outages from hiding each other.
-	shortestSilence = hour
-	silentIntervals = 4
-	nearIntervals   = 16
-	// runsAtOnce bounds the memory of a weigher.
-	runsAtOnce = 1024
-)
+// runsAtOnce bounds the memory of a weigher.
+const runsAtOnce = 1024
 
 // A Weighing has the options of an average by time. Times are in milliseconds.
 type Weighing struct {
-	Hold  int64 // the longest interval that is no silence; 0: the nearby intervals decide
-	From  int64 // earlier readings are somebody else's, and hold for no time
-	Until int64 // the present time, beyond which nothing holds
+	Stated rhythm.Statement
+	From   int64 // earlier readings are somebody else's, and hold for no time
+	Until  int64 // the present time, beyond which nothing holds
 	// Detail is about how many readings of a channel may be read. If the time that is asked for has more, hours that seem
 	// evenly filled count by their aggregates, and so do all once Detail is spent. Their periods are Estimated.
 	Detail int64
+	// Dense also asks for the periods that only lie between two ordinary reports. Those in which a device is quiet on purpose always come.
+	Dense bool
+}
+
+// WeightSlots is the number of equal parts of a period that Weight.Slots has.
+const WeightSlots = 64
+
+// A Weight describes the values that held during a period.
+type Weight struct {
+	End     int64   // of the period
+	Since   int64   // the time of the first reading that held, which may be before the period
+	Covered int64   // for how many milliseconds a value held
+	Slots   uint64  // has a bit for each part of the period in whose middle a value held, from the lowest bit on
+	Average float64 // by time
+	Last    float64 // the value that held last
+	// Quiet says that the period began while the device was quiet on purpose, with the value Opening.
+	Quiet   bool
+	Opening float64
+}
+
+// SlotsBeyond returns how many of some slots the Weight lacks.
+func (w *Weight) SlotsBeyond(slots uint64) int { return bits.OnesCount64(slots &^ w.Slots) }
+
+// slotsOf returns the Slots of a period for a time within it.
+func (p period) slotsOf(from, to int64) uint64 {
+	length := p.end - p.start
+	if to-from >= length {
+		return ^uint64(0)
+	}
+	first, end := ((from-p.start)*WeightSlots+length/2)/length, ((to-p.start)*WeightSlots+length/2)/length
+	return (1<<end - 1) &^ (1<<first - 1)
 }
 
 // A run is a reading, or the readings of a stored aggregate, which are taken to be evenly spaced.
 type run struct {
-	at, lastAt  int64   // of its first and its last reading
-	inner, last float64 // the average between those times, and the last reading
-	count       int64
-	estimated   bool // inner may not be the average by time
+	at, lastAt         int64   // of its first and its last reading
+	first, inner, last float64 // inner is the average between those times
+	count              int64
+	estimated          bool // inner may not be the average by time
 }
 
 // spacing returns the time between the readings of an aggregate, or 0 for a single reading.
 func (r *run) spacing() int64 { return (r.lastAt - r.at) / max(r.count-1, 1) }
 
-// A weight accumulates the values that held in one period.
-type weight struct {
-	period
-	integral    float64 // of their differences from base, so that a steady value stays exact
-	base        float64
-	covered     int64
-	estimated   bool
-	first, last run   // of those that start in the period; their count is 0 if there is none
-	lead        int64 // the time from the reading before first
+// A periodSum accumulates the values that held in one period.
+type periodSum struct {
+	Weight
+	start     int64
+	integral  float64 // of the values' differences from base, so that a steady value stays exact
+	base      float64
+	from, to  int64 // the latest covered time without a break, which Slots does not have yet
+	estimated bool
+	onTimer   int64 // the interval of the timer that sent the period's latest reading, or 0
 }
 
-// A weigher turns the plain averages of one channel into time-weighted averages.
+func (t *periodSum) closeSlots() { t.Slots |= period{t.start, t.End}.slotsOf(t.from, t.to) }
+
+// A weigher adds a Weight to the aggregates of one channel.
 type weigher struct {
 	Weighing
-	weights []weight // by point
-	current int      // the first of the weights that later runs can reach
-	runs    []run    // in order: a window on the channel's runs
-	done    int      // how many of those have been added to the weights
+	a      *aggregation
+	points []Point     // the aggregates that the runs have not passed yet
+	sums   []periodSum // in order
+	runs   []run       // in order: a window on the channel's runs
+	done   int         // how many of those have been added to the sums
 
-	pending, ofHour []run // scratch space of read
+	pending, ofHour []run            // scratch space of read
+	before, after   []rhythm.Reading // scratch space of holdOf
 }
 
-// weigh changes the Sum of each point, so that it is Count times the time-weighted average. A point before
-// a period without readings gets a Trace, since its last reading holds during that period.
-func (w *weigher) weigh(a *aggregation, points []Point) error {
-	if len(points) == 0 {
-		return nil
-	}
-	w.Weighing, w.weights, w.current, w.runs, w.done = *a.cal.Weigh, w.weights[:0], 0, w.runs[:0], 0
-	for i := range points {
-		w.weights = append(w.weights, weight{period: a.cal.periodOf(points[i].Time)})
-	}
-	if err := w.read(a, countOf(points)); err != nil {
-		return err
+// weigh returns the points with their Weights. It adds a point without numbers for each other period in which a value held.
+func (w *weigher) weigh(a *aggregation, points []Point) ([]Point, error) {
+	w.Weighing, w.a, w.points, w.sums, w.runs, w.done = *a.cal.ByTime, a, points, w.sums[:0], w.runs[:0], 0
+	if err := w.read(a, points); err != nil {
+		return nil, err
 	}
 	w.integrate(len(w.runs))
-	for i := range points {
-		p, x := &points[i], &w.weights[i]
-		whole := x.period
-		if i == 0 || i+1 == len(points) { // it may be cut
-			whole = a.cal.wholePeriodOf(p.Time)
+	all := make([]Point, 0, max(len(points), len(w.sums)))
+	weights := make([]Weight, 0, len(points)+len(w.sums)) // it never grows, so pointers into it stay valid
+	for sums := w.sums; len(points)+len(sums) > 0; {
+		var p Point
+		var t periodSum
+		if len(points) > 0 && (len(sums) == 0 || points[0].Time <= sums[0].start) {
+			p, points = points[0], points[1:]
+		} else {
+			p.Time = sums[0].start
 		}
-		isAlone := p.Count == 1 && w.Hold != Forever && 4*x.lead >= 3*(whole.end-whole.start)
-		if x.covered > 0 && !isAlone {
-			p.Sum = (x.base + x.integral/float64(x.covered)) * float64(p.Count)
-			p.Estimated = x.estimated
+		if len(sums) > 0 && sums[0].start == p.Time {
+			t, sums = sums[0], sums[1:]
 		}
-		beforeGap := i+1 == len(points) || w.weights[i+1].start > x.end
-		afterGap := x.lead > x.first.at-x.start && 10*x.covered < 9*(x.end-x.start)
-		if (beforeGap || afterGap) && p.Trace == nil && x.first.count > 0 {
-			p.Trace = &Trace{Count: p.Count, FirstAt: x.first.at, LastAt: x.last.lastAt, First: x.first.inner, Last: x.last.last, Unordered: true}
+		weights = append(weights, w.finish(&p, &t))
+		p.Weight = &weights[len(weights)-1]
+		all = append(all, p)
+	}
+	return all, nil
+}
+
+// finish returns the Weight of a point. Its sum is zero if the readings hold for no time, as in the future.
+func (w *weigher) finish(p *Point, t *periodSum) Weight {
+	if t.Covered == 0 {
+		return Weight{End: w.a.cal.periodOf(p.Time).end, Average: p.Mean(), Last: p.Mean()}
+	}
+	t.closeSlots()
+	t.Average, p.Estimated = tidy(t.base+t.integral/float64(t.Covered)), t.estimated
+	if p.Count == 1 && t.onTimer > 0 {
+		whole := period{t.start, t.End}
+		if t.start == w.a.span.start || t.End == w.a.span.end { // it may be cut
+			whole = w.a.cal.wholePeriodOf(p.Time)
+		}
+		if 4*t.onTimer >= 3*(whole.end-whole.start) {
+			t.Average = p.Sum
 		}
 	}
-	return nil
+	return t.Weight
 }
 
 // add adds the next run. A late reading among the expired readings of an aggregate is left out, because they cannot be separated.
@@ -122,102 +161,156 @@ func (w *weigher) add(r run) {
 	if len(w.runs) < runsAtOnce {
 		return
 	}
-	const context = nearIntervals + 1
+	const context = rhythm.Nearby + 1
 	w.integrate(len(w.runs) - context)
 	w.runs = slices.Delete(w.runs, 0, w.done-context)
 	w.done = context
 }
 
-// integrate adds the runs before an index to the weights.
+// integrate adds the runs before an index to the sums.
 func (w *weigher) integrate(end int) {
 	for ; w.done < end; w.done++ {
 		r := &w.runs[w.done]
-		w.noteRun(w.done)
-		w.hold(r.at, r.lastAt, r.inner, r.estimated)
-		w.hold(r.lastAt, r.lastAt+w.holdOf(w.done), r.last, false)
+		next := w.Until
+		if w.done+1 < len(w.runs) {
+			next = w.runs[w.done+1].at
+		}
+		if next <= w.a.span.start || r.at >= w.a.span.end {
+			continue
+		}
+		w.hold(r.at, r.lastAt, r.inner, r.estimated, false)
+		h := w.holdOf(w.done, next-r.lastAt)
+		until := r.lastAt + h.Over(next-r.lastAt)
+		if h.Fades && until > r.lastAt+h.Grace {
+			w.hold(r.lastAt, r.lastAt+h.Grace, r.last, false, true)
+			w.hold(r.lastAt+h.Grace, until, 0, false, true)
+			continue
+		}
+		if h.Habit == rhythm.OnTimer && (!h.Rest || h.Grace >= h.Interval/2) {
+			w.noteTimer(r.at, h.Interval)
+		}
+		w.hold(r.lastAt, until, r.last, false, h.IsQuiet())
 	}
 }
 
-// noteRun moves on to the period in which run i starts, and keeps the first and the last run of that.
-func (w *weigher) noteRun(i int) {
+// noteTimer records the interval of the timer that has sent a reading.
+func (w *weigher) noteTimer(at, interval int64) {
+	if w.a.span.has(at) {
+		w.sumAt(at).onTimer = interval
+	}
+}
+
+// sumAt returns the sum for a time within the span, which is not before the time of any earlier call.
+func (w *weigher) sumAt(at int64) *periodSum {
+	if n := len(w.sums); n == 0 || w.sums[n-1].End <= at {
+		p := w.a.cal.periodOf(at)
+		w.sums = append(w.sums, periodSum{End: p.end, start: p.start})
+	}
+	return &w.sums[len(w.sums)-1]
+}
+
+// hold adds a value that held from one time to another. quiet says that the device sent nothing meanwhile on purpose.
+func (w *weigher) hold(from, to int64, value float64, estimated, quiet bool) {
+	began := min(from, w.runs[w.done].lastAt)
+	from, to = max(from, w.a.span.start), min(to, w.a.span.end, w.Until)
+	for from < to && len(w.sums) <= w.a.limit {
+		if n := len(w.sums); !w.Dense && !quiet && (n == 0 || w.sums[n-1].End <= from) {
+			from = max(from, w.nextReported(from))
+			if from >= to {
+				return
+			}
+		}
+		t := w.sumAt(from)
+		end := min(to, t.End)
+		if t.Covered == 0 {
+			t.base, t.from, t.to, t.Since = value, from, from, began
+			t.Quiet, t.Opening = quiet && began < t.start, value
+		}
+		if from != t.to {
+			t.closeSlots()
+			t.from = from
+		}
+		t.integral += (value - t.base) * float64(end-from)
+		t.Covered += end - from
+		t.to, t.Last, t.estimated = end, value, t.estimated || estimated
+		from = end
+	}
+}
+
+// nextReported returns the start of the first period with readings that has not ended at a time.
+func (w *weigher) nextReported(at int64) int64 {
+	start := w.a.cal.periodOf(at).start
+	for len(w.points) > 0 && w.points[0].Time < start {
+		w.points = w.points[1:]
+	}
+	if len(w.points) == 0 {
+		return endOfTime
+	}
+	return w.points[0].Time
+}
+
+// pauseBefore returns the time from the run before run i, or 0.
+func (w *weigher) pauseBefore(i int) int64 {
+	if i == 0 || i == len(w.runs) {
+		return 0
+	}
+	return w.runs[i].at - w.runs[i-1].lastAt
+}
+
+// holdOf returns the Hold of the last reading of run i, which a gap follows. It spares the usual gaps the search for evidence:
+// those that are too short for a silence, and those amid a timer's steady beat.
+func (w *weigher) holdOf(i int, gap int64) rhythm.Hold {
 	r := &w.runs[i]
-	for w.current < len(w.weights) && w.weights[w.current].end <= r.at {
-		w.current++
+	if w.Stated.Silence != rhythm.Forever {
+		isShort, isSwitch := gap <= rhythm.MinSilence, r.last == 0 || r.last == 1
+		isSteady := i+1 < len(w.runs) && rhythm.AreSimilar(gap, w.pauseBefore(i)) && rhythm.AreSimilar(gap, w.pauseBefore(i+2))
+		switch {
+		case isSteady && (isShort || !isSwitch && w.Stated.Silence == 0):
+			return rhythm.Hold{Habit: rhythm.OnTimer, Interval: gap, Silence: gap}
+		case isShort && !w.Stated.Amounts && 2*gap < w.a.cal.Step:
+			return rhythm.Hold{Silence: gap}
+		}
 	}
-	if w.current == len(w.weights) || r.at < w.weights[w.current].start {
-		return
+	w.before = w.appendRhythm(w.before[:0], max(i-rhythm.Nearby, 0), i+1)
+	w.after = w.appendRhythm(w.after[:0], i+1, min(i+rhythm.Nearby+2, len(w.runs)))
+	return w.Stated.Of(w.before, w.after)
+}
+
+// appendRhythm appends the readings of some runs. An aggregate gives its first and its last.
+func (w *weigher) appendRhythm(all []rhythm.Reading, from, to int) []rhythm.Reading {
+	for i := from; i < to; i++ {
+		r := &w.runs[i]
+		pause := w.pauseBefore(i)
+		if r.estimated && pause <= 1 { // aggregates without a trace are taken to touch each other
+			pause = r.spacing()
+		}
+		all = append(all, rhythm.Reading{Pause: pause, Value: r.first})
+		if r.count > 1 {
+			all = append(all, rhythm.Reading{Pause: r.spacing(), Value: r.last})
+		}
 	}
-	x := &w.weights[w.current]
-	if x.first.count == 0 {
-		x.first, x.lead = *r, Forever
+	return all
+}
+
+// RhythmOf returns single readings, or aggregates with their traces, as package rhythm takes them.
+func RhythmOf(points []Point) []rhythm.Reading {
+	all := make([]rhythm.Reading, 0, len(points))
+	var previous int64
+	for i := range points {
+		p := &points[i]
+		first, at := rhythm.Reading{Value: p.Mean()}, p.Time
+		if p.Trace != nil {
+			first.Value, at = p.Trace.First, p.Trace.FirstAt
+		} else if p.Count == 0 {
+			first.Value, first.IsText = rhythm.ValueOfText(p.Text), true
+		}
 		if i > 0 {
-			x.lead = w.gapAfter(i - 1)
+			first.Pause = at - previous
+		}
+		all, previous = append(all, first), at
+		if t := p.Trace; t != nil && t.Count > 1 {
+			all, previous = append(all, rhythm.Reading{Pause: (t.LastAt - t.FirstAt) / (t.Count - 1), Value: t.Last}), t.LastAt
 		}
 	}
-	x.last = *r
-}
-
-// hold adds a value that held from one time to another.
-func (w *weigher) hold(from, to int64, value float64, estimated bool) {
-	to = min(to, w.Until)
-	for i := w.current; from < to && i < len(w.weights) && w.weights[i].start < to; i++ {
-		x := &w.weights[i]
-		overlap := min(to, x.end) - max(from, x.start)
-		if overlap <= 0 {
-			continue
-		}
-		if x.covered == 0 {
-			x.base = value
-		}
-		x.integral += (value - x.base) * float64(overlap)
-		x.covered += overlap
-		x.estimated = x.estimated || estimated
-	}
-}
-
-// gapAfter returns the time from run i to the next, or Forever for the last.
-func (w *weigher) gapAfter(i int) int64 {
-	if i+1 == len(w.runs) {
-		return Forever
-	}
-	return w.runs[i+1].at - w.runs[i].lastAt
-}
-
-// holdOf returns for how long the last reading of run i holds.
-func (w *weigher) holdOf(i int) int64 {
-	gap, limit := w.gapAfter(i), w.Hold
-	if limit == 0 && gap <= shortestSilence {
-		return gap
-	}
-	if limit == 0 {
-		limit = max(shortestSilence, silentIntervals*w.longIntervalNear(i))
-	}
-	if gap <= limit {
-		return gap
-	}
-	usual := w.runs[i].spacing()
-	if usual == 0 && i > 0 {
-		usual = w.gapAfter(i - 1)
-	}
-	if usual == 0 || usual > limit { // it is alone between two silences
-		return limit / silentIntervals
-	}
-	return usual
-}
-
-// longIntervalNear returns the second longest of the intervals around the one after run i, or the only one, or 0.
-func (w *weigher) longIntervalNear(i int) int64 {
-	var longest, second int64
-	for j := max(i-nearIntervals, 0); j <= i+nearIntervals && j+1 < len(w.runs); j++ {
-		if j == i {
-			continue
-		}
-		interval := max(w.gapAfter(j), w.runs[j].spacing())
-		second = max(second, min(interval, longest))
-		longest = max(longest, interval)
-	}
-	if second == 0 {
-		return longest
-	}
-	return second
+	return all
 }

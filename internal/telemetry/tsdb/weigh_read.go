@@ -3,16 +3,19 @@ package tsdb
 import (
 	"cmp"
 	"slices"
+
+	"github.com/keepmq/keepmq/internal/telemetry/rhythm"
 )
 
-// read adds the runs of the aggregation's span, and some on each side. readings is the number of readings in the span.
-func (w *weigher) read(a *aggregation, readings int64) error {
+// read adds the runs of the aggregation's span, and some on each side. points are the span's aggregates.
+func (w *weigher) read(a *aggregation, points []Point) error {
 	whole := period{floor(a.span.start, hour), floor(a.span.end+hour-1, hour)}
-	if err := w.readPending(a.v, whole); err != nil {
+	isBusy := len(points) > rhythm.Nearby && points[0].Time == a.span.start
+	if err := w.readPending(a.v, whole, w.Detail > 0 || !isBusy || w.Stated.Silence == rhythm.Forever); err != nil {
 		return err
 	}
 	pending := w.pending
-	choice := hourChoice{all: readings <= w.Detail, left: w.Detail}
+	choice := hourChoice{all: countOf(points) <= w.Detail, left: w.Detail}
 	err := a.v.blocks.each(hours, whole.start, whole.end, func(points []Point) error {
 		for i := range points {
 			p := &points[i]
@@ -47,15 +50,15 @@ func (w *weigher) read(a *aggregation, readings int64) error {
 }
 
 // readPending fills w.pending with the runs that the stored hours of a time do not have:
-// those before and after it, expired hours, and readings that are not flushed.
-func (w *weigher) readPending(v *view, within period) error {
+// expired hours, readings that are not flushed, and on request those before and after it.
+func (w *weigher) readPending(v *view, within period, neighbours bool) error {
 	w.pending = w.pending[:0]
-	if w.Detail > 0 || w.Hold == Forever {
-		before, err := v.numbersBefore(nil, within.start, nearIntervals+1)
+	if neighbours {
+		before, err := v.numbersBefore(nil, within.start, rhythm.Nearby+2)
 		if err != nil {
 			return err
 		}
-		after, err := v.numbersFrom(within.end, nearIntervals+1)
+		after, err := v.numbersFrom(within.end, rhythm.Nearby+2)
 		if err != nil {
 			return err
 		}
@@ -112,13 +115,13 @@ func appendRuns(runs []run, t tier, points []Point) []run {
 // runOf returns the run of a point with numbers. An aggregate without a trace is taken to fill its time.
 func runOf(t tier, p *Point) run {
 	if t == raw {
-		return run{at: p.Time, lastAt: p.Time, inner: p.Sum, last: p.Sum, count: 1}
+		return run{at: p.Time, lastAt: p.Time, first: p.Sum, inner: p.Sum, last: p.Sum, count: 1}
 	}
 	if !p.isTraced() {
 		mean := p.Mean()
-		return run{at: p.Time, lastAt: p.Time + t.span() - 1, inner: mean, last: mean, count: p.Count, estimated: true}
+		return run{at: p.Time, lastAt: p.Time + t.span() - 1, first: mean, inner: mean, last: mean, count: p.Count, estimated: true}
 	}
-	r := run{at: p.Trace.FirstAt, lastAt: p.Trace.LastAt, inner: p.Trace.First, last: p.Trace.Last, count: p.Count}
+	r := run{at: p.Trace.FirstAt, lastAt: p.Trace.LastAt, first: p.Trace.First, inner: p.Trace.First, last: p.Trace.Last, count: p.Count}
 	if p.Count > 2 && p.Min != p.Max {
 		r.inner = (p.Sum - r.last) / float64(p.Count-1)
 		r.estimated = true

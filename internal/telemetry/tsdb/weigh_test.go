@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/keepmq/keepmq/internal/base/require"
+	"github.com/keepmq/keepmq/internal/telemetry/rhythm"
 )
 
 var weighStart = time.Date(2025, 10, 1, 0, 0, 0, 0, time.UTC).UnixMilli()
@@ -53,12 +54,12 @@ func TestAveragesThatOthersHaveMet(t *testing.T) {
 		"timescale/timescaledb-toolkit#732: the last reading counts":    {[][]Reading{at(0, 10), at(30*minute, 20)}, hour, 0, day, 15},
 		"timescale/timescaledb-toolkit#241: one reading has an average": {[][]Reading{at(9000, 22.5)}, 10_000, 0, day, 22.5},
 		"timescale/timescaledb-toolkit#548: it holds through empty steps": {
-			[][]Reading{at(-4*hour, 10), at(10*minute, 20), at(50*minute, 40)}, hour, Forever, day, 65.0 / 3},
+			[][]Reading{at(-4*hour, 10), at(10*minute, 20), at(50*minute, 40)}, hour, rhythm.Forever, day, 65.0 / 3},
 		"timescale/timescaledb-toolkit#787: an outage is no data": {
 			[][]Reading{every(minute, 0, 60, 100), every(minute, 21*hour, 180, 0)}, day, 0, 2 * day, 25},
 		"influxdata/flux#1080: a valve that reports changes": {
-			[][]Reading{at(0, 0), at(hour, 100), at(23*hour, 0), at(day, 100)}, day, Forever, 2 * day, 2200.0 / 24},
-		"influxdata/flux#5349: nothing holds into the future": {[][]Reading{at(0, 1), at(hour, 3)}, day, Forever, 2 * hour, 2},
+			[][]Reading{at(0, 0), at(hour, 100), at(23*hour, 0), at(day, 100)}, day, rhythm.Forever, 2 * day, 2200.0 / 24},
+		"influxdata/flux#5349: nothing holds into the future": {[][]Reading{at(0, 1), at(hour, 3)}, day, rhythm.Forever, 2 * hour, 2},
 		"two outages do not vouch for each other": {
 			[][]Reading{every(minute, 0, 5, 90), every(minute, 8*hour, 5, 90), every(minute, 23*hour+10*minute, 50, 0)}, day, 0, 2 * day, 15},
 		"a slow timer is no outage": {
@@ -68,11 +69,11 @@ func TestAveragesThatOthersHaveMet(t *testing.T) {
 		"a daily reading stays that of its day": {[][]Reading{at(-minute, 5), at(day-minute, 7), at(2*day-minute, 9)}, day, 0, 3 * day, 7},
 	} {
 		s := storeOf(t, x.readings...)
-		g := Grid{Step: x.step, Weigh: &Weighing{Hold: x.hold, Until: weighStart + x.until, Detail: 1 << 20}}
+		g := Grid{Step: x.step, ByTime: &Weighing{Stated: rhythm.Statement{Silence: x.hold}, Until: weighStart + x.until, Detail: 1 << 20}}
 		for range 2 { // in memory, then in blocks
 			got := aggregated(t, s, weighStart, weighStart+x.step, g)[0]
-			if math.Abs(got.WeightedMean()-x.want) > 1e-9 || got.Estimated {
-				t.Errorf("%s: got %v (estimated: %v), want %v", report, got.WeightedMean(), got.Estimated, x.want)
+			if math.Abs(got.Weight.Average-x.want) > 1e-9 || got.Estimated {
+				t.Errorf("%s: got %v (estimated: %v), want %v", report, got.Weight.Average, got.Estimated, x.want)
 			}
 			require.OK(t, s.Flush(t.Context(), "a"))
 		}
@@ -122,7 +123,7 @@ func TestAveragesByTimeAgainstAReference(t *testing.T) {
 	check := func(stage string, detail int64, tolerance float64, grids ...Grid) {
 		t.Helper()
 		for _, g := range grids {
-			g.Exact, g.Weigh = true, &Weighing{Until: endOfTime, Detail: detail}
+			g.Exact, g.ByTime = true, &Weighing{Until: endOfTime, Detail: detail}
 			points, estimated := aggregated(t, s, from, to, g), false
 			for i, p := range points {
 				end := to
@@ -133,8 +134,8 @@ func TestAveragesByTimeAgainstAReference(t *testing.T) {
 				if p.Estimated {
 					allowed, estimated = tolerance, true
 				}
-				if want := heldMean(readings, p.Time, end); math.Abs(p.WeightedMean()/want-1) > allowed {
-					t.Fatalf("%s, %+v, %v: got %v, want %v", stage, g, p.At(), p.WeightedMean(), want)
+				if want := heldMean(readings, p.Time, end); math.Abs(p.Weight.Average/want-1) > allowed {
+					t.Fatalf("%s, %+v, %v: got %v, want %v", stage, g, p.At(), p.Weight.Average, want)
 				}
 			}
 			if points[0].Time != from || estimated != (tolerance > 0) {
@@ -174,7 +175,7 @@ func BenchmarkYear(b *testing.B) {
 	for name, weigh := range map[string]*Weighing{"plain": nil, "by time": {Until: endOfTime, Detail: 300_000}} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				aggregated(b, s, weighStart, weighStart+365*day, Grid{Step: day, Weigh: weigh})
+				aggregated(b, s, weighStart, weighStart+365*day, Grid{Step: day, ByTime: weigh})
 			}
 		})
 	}

@@ -95,6 +95,10 @@ func (w withinView) Aggregate(from, to int64, grid Grid, limit int) (all []Point
 			if grid.Exact && len(points) > 0 {
 				points[0].Time = max(points[0].Time, from)
 			}
+			if len(points) == 1 && points[0].Weight != nil {
+				whole := period{points[0].Time, min(cal.periodOf(points[0].Time).end, to)}
+				points[0].Weight = points[0].Weight.widened(piece, whole)
+			}
 			all = cal.appendMerged(all, points)
 			if len(all) > limit {
 				return all, nil
@@ -129,10 +133,10 @@ func (c *calendar) pieces(p Span) (all []Span) {
 func (w withinView) aggregatePiece(cal *calendar, p Span, limit int) ([]Point, error) {
 	grid := cal.Grid
 	grid.Before, grid.After = 0, 0
-	if grid.Weigh != nil {
+	if grid.ByTime != nil {
 		own := w.periods[slices.IndexFunc(w.periods, func(own Span) bool { return own.To > p.From })]
-		grid.Weigh = new(*grid.Weigh)
-		grid.Weigh.From, grid.Weigh.Until = own.From, min(grid.Weigh.Until, own.To)
+		grid.ByTime = new(*grid.ByTime)
+		grid.ByTime.From, grid.ByTime.Until = own.From, min(grid.ByTime.Until, own.To)
 	}
 	first := cal.periodOf(p.From)
 	if isWhole := first.start == p.From && first.end <= p.To; isWhole {
@@ -155,8 +159,32 @@ func (c *calendar) appendMerged(all, later []Point) []Point {
 	if c.Latest {
 		return append(all[:n-1], later...)
 	}
-	all[n-1].add(later[0])
+	earlier := all[n-1]
+	all[n-1] = earlier.Plus(later[0])
+	if earlier.Weight != nil && later[0].Weight != nil {
+		all[n-1].Weight = earlier.Weight.followedBy(later[0].Weight)
+	}
 	return append(all, later[1:]...)
+}
+
+// widened returns the Weight of a piece of a period as that of the whole period.
+func (w *Weight) widened(piece Span, whole period) *Weight {
+	if piece.From <= whole.start && whole.end <= piece.To {
+		return w
+	}
+	wide := *w
+	wide.End, wide.Slots = whole.end, whole.slotsOf(piece.From, min(piece.From+w.Covered, piece.To))
+	return &wide
+}
+
+// followedBy returns the Weight of two pieces of one period.
+func (w *Weight) followedBy(later *Weight) *Weight {
+	both := *w
+	both.Covered, both.Slots, both.Last = w.Covered+later.Covered, w.Slots|later.Slots, later.Last
+	if both.Covered > 0 {
+		both.Average = tidy(w.Average + (later.Average-w.Average)*float64(later.Covered)/float64(both.Covered))
+	}
+	return &both
 }
 
 // numbersBefore returns up to n numbers before a time, as Grid.Before does.

@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/keepmq/keepmq/internal/base/require"
+	"github.com/keepmq/keepmq/internal/telemetry/rhythm"
 )
 
 // An average by time takes no value from beyond the border of its view, and is cut like any other.
@@ -19,10 +20,10 @@ func TestWithinWeighsOnlyItsOwnReadings(t *testing.T) {
 	_, err := s.Append(t.Context(), "a", readings, nil)
 	require.OK(t, err)
 	for _, grid := range []Grid{{Step: hour}, {Step: day, Zone: "UTC", Months: true}, {Step: hour, Exact: true}} {
-		grid.Weigh = &Weighing{Until: start + day, Detail: 1000, Hold: Forever}
+		grid.ByTime = &Weighing{Until: start + day, Detail: 1000, Stated: rhythm.Statement{Silence: rhythm.Forever}}
 		_, err = s.Read(t.Context(), "a", celsius, func(v View) error {
 			points, err := Within(v, []Span{{start + 15*minute, start + 40*minute + 1}}).Aggregate(start, start+40*minute, grid, 10)
-			if len(points) != 1 || math.Abs(points[0].Mean()-3) > 1e-3 {
+			if len(points) != 1 || math.Abs(points[0].Weight.Average-3) > 1e-3 {
 				t.Errorf("%+v: %+v", grid, points)
 			}
 			return err

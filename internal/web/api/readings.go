@@ -62,7 +62,7 @@ func (s *server) updateRecording(ctx context.Context, actor iam.Actor, in *inOrg
 // Reading is one value of a channel, or the aggregate of a step that starts at its time.
 type Reading struct {
 	Time   time.Time   `json:"time"`
-	Value  exactNumber `json:"value,omitempty" doc:"The number, or the average of the step. Booleans are 0 and 1."`
+	Value  exactNumber `json:"value,omitempty" doc:"The number, or the figure of the step. Booleans are 0 and 1."`
 	Text   storedText  `json:"text,omitempty"`
 	Min    *float64    `json:"min,omitempty"`
 	Max    *float64    `json:"max,omitempty"`
@@ -70,7 +70,9 @@ type Reading struct {
 	Digits string      `json:"digits,omitempty" doc:"The value again if it is a whole number from 2^53 to 2^64, which many JSON readers round."`
 	Empty  bool        `json:"empty,omitempty" doc:"The reading is a text without characters."`
 
-	Estimated bool `json:"estimated,omitempty" doc:"The average by time is made from stored aggregates, within which readings count alike."`
+	Covered   *float64 `json:"covered,omitempty" nullable:"true" doc:"Only if the figure stands for a part of its step: that share, from 0 to 1."`
+	Estimated bool     `json:"estimated,omitempty" doc:"An average is made from stored aggregates, or a consumption is apportioned from a longer time without readings."`
+	Doubtful  bool     `json:"doubtful,omitempty" doc:"The readings do not determine the consumption. A warning says why."`
 }
 
 // A storedText is a text as the history has it.
@@ -90,29 +92,26 @@ func (exactNumber) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Type: huma.TypeNumber, Format: "double"}
 }
 
-func readingOf(p tsdb.Point, aggregate bool) Reading {
+func readingOf(p tsdb.Point) Reading {
 	r := Reading{Time: p.At(), Text: storedText(p.Text), Empty: p.Text == reading.EmptyText}
 	switch {
 	case p.Text != "":
-	case !aggregate && reading.IsLongInteger(p.Sum, p.Residue):
+	case reading.IsLongInteger(p.Sum, p.Residue):
 		r.Digits = reading.FormatNumber(p.Sum, p.Residue)
 		r.Value = exactNumber(r.Digits)
 	default:
-		number, _ := json.Marshal(p.Mean()) // it is finite
-		r.Value = exactNumber(number)
-	}
-	if aggregate {
-		r.Min, r.Max, r.Count = &p.Min, &p.Max, p.Count
+		r.Value = numberOf(p.Mean())
 	}
 	return r
 }
 
 // Channel is a series of readings of one device.
 type Channel struct {
-	Device  string   `json:"device" doc:"TYPE:ID, or a topic."`
-	Channel string   `json:"channel"`
-	Last    *Reading `json:"last,omitempty"`
-	Unit    string   `json:"unit,omitempty" doc:"If the events name one, as those of the edge agent do."`
+	Device      string              `json:"device" doc:"TYPE:ID, or a topic."`
+	Channel     string              `json:"channel"`
+	Last        *Reading            `json:"last,omitempty"`
+	Unit        string              `json:"unit,omitempty" doc:"If the events name one, as those of the edge agent do."`
+	Description *ChannelDescription `json:"description,omitempty" doc:"Only in the list of one device."`
 }
 
 // InSource names a device, or a topic.
@@ -168,6 +167,11 @@ func (s *server) listChannels(ctx context.Context, actor iam.Actor, in *struct {
 	if out.Body.Items, err = channelsOf(ctx, r, all); err != nil {
 		return nil, err
 	}
+	if in.Device != "" {
+		if err := describeChannels(ctx, r, all, out.Body.Items); err != nil {
+			return nil, err
+		}
+	}
 	return out, useUnitsOfLast(ctx, r, out.Body.Items)
 }
 
@@ -206,73 +210,11 @@ func channelsOf(ctx context.Context, r *history.Reader, all []history.Channel) (
 		if last, err := c.Last(ctx); err != nil {
 			return nil, err
 		} else if last != nil {
-			x.Last = new(readingOf(*last, false))
+			x.Last = new(readingOf(*last))
 		}
 		items = append(items, x)
 	}
 	return items, nil
-}
-
-func (s *server) listReadings(ctx context.Context, actor iam.Actor, in *struct {
-	InReadings
-	Step int64  `query:"step" minimum:"0" maximum:"31622400" doc:"Aggregate by this many seconds, counted from 1970 in UTC. 0: the readings themselves."`
-	Zone string `query:"zone" maxLength:"60" doc:"A time zone such as Europe/Berlin or +05:30. Steps then follow its clocks, and weeks start on Monday."`
-
-	CalendarStep string `query:"calendar_step" enum:"month" doc:"In place of step: the months of the zone, or of UTC. The first and the last are cut to the period."`
-	Average      string `query:"average" enum:"readings,time" doc:"time: by how long each reading held, in steps cut to the period. Default: readings."`
-}) (*body[list[Reading]], error) {
-	r, err := s.History.Reader(ctx, actor, in.org())
-	if err != nil {
-		return nil, err
-	}
-	c, err := r.Channel(ctx, in.Device, in.Channel)
-	if err != nil {
-		return nil, err
-	}
-	from, to := in.period()
-	if err := c.WarnOfEarlierUnit(ctx, from); err != nil {
-		return nil, err
-	}
-	step := time.Duration(in.Step) * time.Second
-	if in.CalendarStep != "" || in.Average == "time" {
-		q := history.StepQuery{From: from, To: to, Step: step, Zone: in.Zone, Months: in.CalendarStep != "", ByTime: in.Average == "time"}
-		return listSteps(ctx, c, q)
-	}
-	if step == 0 {
-		single := history.Export{Channels: []history.Channel{c}, From: from, To: to}
-		if err := single.WarnOfExpired(ctx); err != nil {
-			return nil, err
-		}
-	}
-	points, err := c.Query(ctx, from, to, step, in.Zone)
-	out := &body[list[Reading]]{Body: list[Reading]{Items: make([]Reading, len(points))}}
-	for i, p := range points {
-		out.Body.Items[i] = readingOf(p, in.Step > 0)
-	}
-	return out, err
-}
-
-// listSteps answers a query with calendar_step or with averages by time.
-func listSteps(ctx context.Context, c history.Channel, q history.StepQuery) (*body[list[Reading]], error) {
-	if q.Months && q.Step != 0 {
-		return nil, errs.E(errs.Invalid, "give either step or calendar_step")
-	}
-	if !q.Months && q.Step == 0 {
-		return nil, errs.E(errs.Invalid, "an average by time needs a step or a calendar_step")
-	}
-	points, err := c.QuerySteps(ctx, q)
-	if err != nil {
-		return nil, err
-	}
-	items := make([]Reading, len(points))
-	for i, p := range points {
-		items[i] = readingOf(p, true)
-		if q.ByTime {
-			number, _ := json.Marshal(p.WeightedMean()) // it is finite
-			items[i].Value, items[i].Estimated = exactNumber(number), p.Estimated
-		}
-	}
-	return &body[list[Reading]]{Body: list[Reading]{Items: items}}, nil
 }
 
 func (s *server) exportReadings(ctx context.Context, actor iam.Actor, in *struct {

@@ -1,9 +1,11 @@
-package dashboard
+package figure
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/telemetry/rhythm"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -35,7 +37,7 @@ func hasClimbed(p *tsdb.Point) bool {
 
 // A counter turns the readings of one device into the amounts between them, using the model in counter_faults.go.
 type counter struct {
-	allResets bool // as in Panel
+	allResets bool // as in Meter
 	onChange  bool // the meter reports only changes, so a gap between its readings is no outage
 	steady    bool // the samples need no judging; see isSteady
 	samples   []sample
@@ -110,4 +112,26 @@ func (c *counter) addFalls(p *tsdb.Point) {
 			peak = (t.Peaks - peak) / float64(falls-1)
 		}
 	}
+}
+
+// judgeGap reports whether the gap before the sample at a time is far longer than those around it, and whether that is because the meter
+// counted nothing. It is if the meter never repeats a value, and the gap has no more than an ordinary rise. After an outage, a meter makes
+// up for the missing readings.
+func (c *counter) judgeGap(at int64) (isLong, stoodStill bool) {
+	i, _ := slices.BinarySearchFunc(c.samples, at, compareTime)
+	gap, rise := c.samples[i].at-c.samples[i-1].at, c.samples[i].value-c.samples[i-1].value
+	isSimilar := func(j int) bool {
+		return j > 0 && j < len(c.samples) && rhythm.AreSimilar(gap, c.samples[j].at-c.samples[j-1].at)
+	}
+	if isSimilar(i-1) || isSimilar(i+1) {
+		return false, false
+	}
+	var pauses []int64
+	var rises []float64
+	for j := max(i-rhythm.Nearby, 1); j < min(i+rhythm.Nearby, len(c.samples)); j++ {
+		pauses = append(pauses, c.samples[j].at-c.samples[j-1].at)
+		rises = append(rises, c.samples[j].value-c.samples[j-1].value)
+	}
+	isLong = gap > rhythm.MissedReports*lowerMedian(pauses)
+	return isLong, isLong && len(rises) >= rhythm.Nearby && slices.Min(rises) > 0 && rise <= 2*lowerMedian(rises)
 }

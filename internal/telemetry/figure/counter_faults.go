@@ -1,6 +1,7 @@
-package dashboard
+package figure
 
 import (
+	"fmt"
 	"math"
 	"slices"
 )
@@ -16,7 +17,7 @@ import (
 //     it can count in one reading is jitter: counting goes on when the meter has made up for it.
 //  3. Every other jump is doubtful. It is counted only if it is a rise that some real load could explain.
 //
-// One reading may be a month of use, so rule 2 does not say whether a bar is right; consumption_doubts.go decides that.
+// One reading may be a month of use, so rule 2 does not say whether a bar is right; meter_doubts.go decides that.
 //
 // For example, with a meter that counts 1 from each reading to the next:
 //
@@ -35,12 +36,14 @@ const (
 	maxJumps = 64
 )
 
-// A findingKind says what was done about some readings.
-type findingKind int
+// A FindingKind says what was done about some readings.
+type FindingKind int
 
 // The kinds, in the order of their notes.
 const (
-	steepRise findingKind = iota
+	NoCounter FindingKind = iota // the readings contradict the kind, so nothing is counted
+	NoAmount
+	steepRise
 	uncheckedRise
 	skippedJump
 	costlyFall  // jitter that matters to a bar
@@ -50,11 +53,14 @@ const (
 	resetToZero
 	jitter
 	statedExchange
-	findingKinds
+	FindingKinds
 )
 
 // findingNotes has the note for each kind. Its argument names the devices.
-var findingNotes = [findingKinds]string{
+var findingNotes = [FindingKinds]string{
+	NoCounter: "nothing is counted for %s, because the readings fall about as much as they rise; " +
+		"if each is the amount for an interval, give the channel the kind amount",
+	NoAmount:       "nothing is counted for %s, because the readings only rise; if they are a meter's total, give the channel the kind counter",
 	steepRise:      "a rise far beyond the usual rate is counted, but may be a fault or a new meter, for %s",
 	uncheckedRise:  "a rise is counted, but there are too few readings to tell it from a fault or a new meter, for %s",
 	costlyFall:     "a fall and the rise that makes up for it are not counted, but may be a fault or a new meter, for %s",
@@ -67,9 +73,18 @@ var findingNotes = [findingKinds]string{
 	statedExchange: "the stated exchange of the meter is applied for %s",
 }
 
+// Note returns the sentence about a kind of finding for some devices.
+func (k FindingKind) Note(devices string) string { return fmt.Sprintf(findingNotes[k], devices) }
+
+// A Finding says that something was done about a device's readings, from a time on. That is 0 if it concerns them all.
+type Finding struct {
+	Kind FindingKind
+	At   int64
+}
+
 // A finding is a decision about the readings in a time, in Unix milliseconds.
 type finding struct {
-	kind     findingKind
+	kind     FindingKind
 	from, to int64
 	at       int64 // of the first reading concerned
 	doubtful bool  // the amounts in that time may be off by more than a few readings
@@ -298,6 +313,6 @@ func (c *counter) endOfRun(i, direction int) int {
 	return i
 }
 
-func (c *counter) has(kind findingKind) bool {
+func (c *counter) has(kind FindingKind) bool {
 	return slices.ContainsFunc(c.findings, func(f finding) bool { return f.kind == kind })
 }

@@ -1,10 +1,9 @@
-package dashboard
+package figure
 
 import (
 	"cmp"
 	"slices"
-
-	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+	"time"
 )
 
 // Which bars are doubtful
@@ -24,30 +23,31 @@ const (
 )
 
 // takeFindings adds the findings of m.counter to those of the device, and marks the bars that they make doubtful.
-// The factor converts the meter's readings to the panel's unit.
-func (m *measurement) takeFindings(name tsdb.Name, factor float64) {
+// The factor converts the meter's readings to the unit of the result.
+func (m *Meter) takeFindings(factor float64) {
 	m.judgeFalls(factor)
 	for _, f := range m.counter.findings {
-		if f.to <= m.from() || f.from >= m.to() || m.share.lacks(f.from, f.to) {
+		if f.to <= m.From() || f.from >= m.To() || m.Share.Lacks(f.from, f.to) {
 			continue
 		}
-		m.findings = append(m.findings, f)
+		if !slices.ContainsFunc(m.Findings, func(earlier Finding) bool { return earlier.Kind == f.kind }) {
+			m.Findings = append(m.Findings, Finding{Kind: f.kind, At: f.at})
+		}
 		if !f.doubtful {
 			continue
 		}
 		m.markDoubtful(f.from, f.to)
 		isJump := f.kind == steepRise || f.kind == uncheckedRise || f.kind == skippedJump || f.kind == costlyFall
-		if isJump && m.share.hasAll(f.from, f.to) && (m.Jump == nil || f.at > m.Jump.Time.UnixMilli()) {
+		if isJump && m.Share.HasAll(f.from, f.to) && (m.Jump == nil || f.at > m.Jump.Time.UnixMilli()) {
 			c := &m.counter
 			i, _ := slices.BinarySearchFunc(c.samples, f.at, compareTime)
-			m.Jump = &MeterExchange{Source: name.Source, Channel: name.Channel, Time: m.time(f.at)}
-			m.Jump.OldReading, m.Jump.NewReading = tidy(c.shown(c.samples[i-1])), tidy(c.shown(c.samples[i]))
+			m.Jump = &Exchange{Time: time.UnixMilli(f.at), OldReading: Tidy(c.shown(c.samples[i-1])), NewReading: Tidy(c.shown(c.samples[i]))}
 		}
 	}
 }
 
 // judgeFalls makes those falls of m.counter doubtful that matter to a bar.
-func (m *measurement) judgeFalls(factor float64) {
+func (m *Meter) judgeFalls(factor float64) {
 	all := m.counter.findings
 	var resets []timeSpan
 	for _, f := range all {
@@ -90,7 +90,7 @@ func (m *measurement) judgeFalls(factor float64) {
 }
 
 // judgeJitter judges the findings from one fall up to the rise that makes up for it.
-func (m *measurement) judgeJitter(fall []finding, factor float64) {
+func (m *Meter) judgeJitter(fall []finding, factor float64) {
 	first := &fall[0]
 	if first.suspect != 0 { // the amount that the fall takes away may have been counted in the time before it
 		before := finding{from: first.suspect, to: first.from, depth: first.depth}
@@ -107,16 +107,16 @@ func (m *measurement) judgeJitter(fall []finding, factor float64) {
 }
 
 // mattersToABar applies the two rules above to the findings about one fall, which are in the order of time.
-func (m *measurement) mattersToABar(fall []finding, factor float64) bool {
+func (m *Meter) mattersToABar(fall []finding, factor float64) bool {
 	step, open := -1, int64(0) // open is the time that they cover of that step
 	for _, f := range fall {
-		for i := max(m.index(f.from), 0); i < m.count() && m.Edges[i] < f.to; i++ {
+		for i := max(m.Index(f.from), 0); i < m.Count() && m.Edges[i] < f.to; i++ {
 			start, end := m.Edges[i], m.Edges[i+1]
 			if i != step {
 				step, open = i, 0
 			}
 			open += min(f.to, end) - max(f.from, start)
-			if float64(open) > harmlessTime*float64(end-start) || f.depth*factor > harmlessDepth*m.device.Amounts[i] {
+			if float64(open) > harmlessTime*float64(end-start) || f.depth*factor > harmlessDepth*m.Amounts[i] {
 				return true
 			}
 		}
@@ -125,19 +125,8 @@ func (m *measurement) mattersToABar(fall []finding, factor float64) bool {
 }
 
 // markDoubtful marks the bars that reach into a time.
-func (m *measurement) markDoubtful(from, to int64) {
-	for i := max(m.index(from), 0); i < m.count() && m.Edges[i] < to; i++ {
+func (m *Meter) markDoubtful(from, to int64) {
+	for i := max(m.Index(from), 0); i < m.Count() && m.Edges[i] < to; i++ {
 		m.Doubtful[i] = true
-	}
-}
-
-// noteFindings counts the device for the note on each kind of its findings.
-func (m *measurement) noteFindings(name tsdb.Name) {
-	var noted [findingKinds]bool
-	for _, f := range m.findings {
-		if !noted[f.kind] {
-			noted[f.kind] = true
-			m.found[f.kind].add(name.Source, f.at)
-		}
 	}
 }

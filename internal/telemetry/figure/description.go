@@ -1,0 +1,212 @@
+package figure
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/duration"
+	"github.com/keepmq/keepmq/internal/base/unit"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/rhythm"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// describedReadings is how many of a channel's latest numbers an assumption is made from.
+const describedReadings = 200
+
+// A Description says what a channel is: its kind, its unit, and how long a value holds.
+type Description struct {
+	Kind    reading.Kind
+	Unit    string
+	Reports string // as in reading.Meaning; empty if the readings keep to no rule
+	Rests   bool   // the device stops reporting while its value is 0
+
+	KindAssumed, ReportsAssumed bool
+	// Doubt says how the readings contradict the kind, and Suggested is the kind that they fit.
+	Doubt     string
+	Suggested reading.Kind
+
+	stated rhythm.Statement
+}
+
+// Stated returns the Description that has only what is stated about a channel. The meaning may be nil.
+func Stated(m *reading.Meaning, unitName string) Description {
+	stated := cmp.Or(m, &reading.Meaning{})
+	return Description{Kind: stated.Kind, Unit: unitName, Reports: stated.Reports, stated: stated.Statement(unitName)}
+}
+
+// Statement returns what is stated about how long a value holds.
+func (d Description) Statement() rhythm.Statement { return d.stated }
+
+// IsInstant reports whether a reading counts at its time alone, so that it is added up and never held.
+func (d Description) IsInstant() bool {
+	return d.Kind == reading.KindAmount || d.Kind == reading.KindEvent
+}
+
+// IsOnChange reports whether the channel is stated or assumed to be sent only when its value changes.
+func (d Description) IsOnChange() bool { return d.Reports == reading.OnChange }
+
+// Describe returns what is stated about a channel, and assumes the rest from its latest readings.
+func Describe(ctx context.Context, c history.Channel, display history.Display) (d Description, err error) {
+	d = Stated(display.Meaning, display.Unit)
+	var last tsdb.Point
+	var numbers []tsdb.Point
+	err = c.Read(ctx, func(v tsdb.View) (err error) {
+		if last, _, err = v.Last(); err != nil {
+			return err
+		}
+		numbers, err = v.Aggregate(rhythm.Forever, rhythm.Forever, tsdb.Grid{Step: 1, Before: describedReadings}, describedReadings)
+		return err
+	})
+	if d.Kind == "" {
+		d.Kind, d.KindAssumed = assumeKind(display, last, numbers), true
+	}
+	if d.Reports == "" && len(numbers) > 1 && d.Kind != reading.KindEvent {
+		d.assumeReports(tsdb.RhythmOf(numbers))
+	}
+	d.compareWith(numbers)
+	return d, err
+}
+
+func assumeKind(display history.Display, last tsdb.Point, numbers []tsdb.Point) reading.Kind {
+	isAmount := func(p tsdb.Point) bool { return p.Sum != 0 && p.Sum != 1 }
+	switch {
+	case len(display.States) > 0:
+		return reading.KindState
+	case last.Text != "":
+		return reading.KindText
+	case display.Unit == "" && len(numbers) > 0 && !slices.ContainsFunc(numbers, isAmount):
+		return reading.KindState
+	case unit.IsEnergy(display.Unit) && movesOf(numbers).countUp():
+		return reading.KindCounter
+	}
+	return reading.KindNumber
+}
+
+// assumeReports takes the habit that most of the readings show.
+func (d *Description) assumeReports(readings []rhythm.Reading) {
+	habits := map[rhythm.Habit]int{}
+	var intervals []int64
+	for i := len(readings) - 1; i >= 0; i-- {
+		isRest := readings[i].Value == 0 && i+1 < len(readings) && readings[i+1].Pause > rhythm.MinSilence
+		if !isRest && (len(readings)-1-i)%rhythm.Nearby != 0 {
+			continue
+		}
+		h := d.stated.Of(readings[:i+1], readings[i+1:])
+		d.Rests = d.Rests || isRest && h.Rest && h.Habit == rhythm.OnTimer && readings[i+1].Pause > rhythm.MissedReports*h.Grace
+		habits[h.Habit]++
+	}
+	for _, r := range readings[1:] {
+		intervals = append(intervals, r.Pause)
+	}
+	d.ReportsAssumed = true
+	switch {
+	case habits[rhythm.OnChange] > habits[rhythm.OnTimer]+habits[rhythm.Irregular]:
+		d.Reports, d.Rests = reading.OnChange, false
+	case habits[rhythm.OnTimer] >= habits[rhythm.Irregular]:
+		d.Reports = intervalText(time.Duration(lowerMedian(intervals)) * time.Millisecond)
+	}
+}
+
+// intervalText writes an interval as --reports takes it, rounded to its largest unit where that is near.
+func intervalText(interval time.Duration) string {
+	for _, unit := range []time.Duration{oneDay, time.Hour, time.Minute} {
+		if rounded := interval.Round(unit); rounded > 0 && (interval-rounded).Abs() <= interval/20 {
+			return duration.NewFlag(new(time.Duration), rounded).String()
+		}
+	}
+	return duration.NewFlag(new(time.Duration), max(interval.Round(time.Second), time.Second)).String()
+}
+
+// compareWith notes where the readings contradict the kind.
+func (d *Description) compareWith(numbers []tsdb.Point) {
+	switch m := movesOf(numbers); {
+	case m.goUpAndDown() && (d.Kind == reading.KindCounter || d.KindAssumed && unit.IsEnergy(d.Unit)):
+		d.Doubt, d.Suggested = "it falls about as much as it rises, so it is no counter", reading.KindAmount
+	case d.Kind == reading.KindAmount && m.onlyRise():
+		d.Doubt, d.Suggested = "it only rises, so it seems to be no amount for an interval", reading.KindCounter
+	}
+}
+
+// String returns the description in a few words, as in "measurement (assumed), every 5m (assumed)".
+func (d Description) String() string {
+	mark := func(text string, assumed bool) string {
+		if assumed {
+			return text + " (assumed)"
+		}
+		return text
+	}
+	parts := []string{mark(d.Kind.Words(), d.KindAssumed)}
+	reports := "every " + d.Reports
+	switch d.Reports {
+	case reading.OnChange:
+		reports = "sent on change"
+	case "":
+		reports = "at no fixed interval"
+	}
+	if d.Rests {
+		reports += " and quiet at 0"
+	}
+	if d.Reports != "" || d.ReportsAssumed {
+		parts = append(parts, mark(reports, d.ReportsAssumed))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// moves counts how some readings rise and fall. It ignores falls to 0 and rises from there, as after a reset or a failed reading.
+type moves struct {
+	rises, falls int
+	risen, fell  float64
+	largest      float64
+}
+
+// movesOf returns the moves of single readings and of traced aggregates, which know only how often they fell.
+func movesOf(points []tsdb.Point) (m moves) {
+	var previous float64
+	for i := range points {
+		p := &points[i]
+		first, last := p.Min, p.Max
+		if t := p.Trace; t != nil {
+			first, last = t.First, t.Last
+		}
+		m.add(previous, first)
+		previous, m.largest = last, max(m.largest, p.Max)
+		if p.Min == p.Max {
+			continue
+		}
+		falls := 0
+		if p.Trace != nil {
+			falls = int(p.Trace.Resets)
+		}
+		m.falls, m.rises = m.falls+falls, m.rises+int(p.Count)-1-falls
+		fell := float64(falls) * (p.Max - p.Min) / 3 // as far as random numbers fall
+		m.fell, m.risen = m.fell+fell, m.risen+max(fell+last-first, 0)
+	}
+	return m
+}
+
+func (m *moves) add(earlier, later float64) {
+	switch {
+	case earlier == 0 || later == 0:
+	case later > earlier:
+		m.rises, m.risen = m.rises+1, m.risen+later-earlier
+	case later < earlier:
+		m.falls, m.fell = m.falls+1, m.fell+earlier-later
+	}
+}
+
+// goUpAndDown reports whether the readings cannot be those of a counter: a quarter of their changes are falls, and those are no flicker.
+func (m moves) goUpAndDown() bool {
+	const fewestFalls = 6
+	return m.falls >= fewestFalls && 3*m.falls >= m.rises && m.fell >= m.risen/4 && m.fell >= m.largest/4
+}
+
+// countUp reports whether the readings look like those of a counter, which may have been reset.
+func (m moves) countUp() bool { return m.rises >= 8 && 20*m.falls <= m.rises }
+
+// onlyRise reports whether the readings rise for longer than amounts do, such as those of a morning's sunshine.
+func (m moves) onlyRise() bool { return m.rises >= describedReadings*3/4 && m.falls == 0 }

@@ -1,0 +1,272 @@
+// Package rhythm decides how long a reading holds, and so when a device is silent. Averages, sums, latest values, timelines
+// and formulas all ask it.
+//
+// A stated interval decides. Without one, the readings on both sides of a gap do. The answer therefore does not depend on the
+// period that is asked for, and a finished day keeps its figures when a device later reports at another interval.
+//
+//	readings and gaps                         habit      the long gap
+//	20 (1m) 20 (1m) 21 (6h) 21 (1m) 22        timer      is a silence: 21 holds for one minute
+//	990 (10s) 985 (10s) 0 (6h) 992 (10s) 990  timer      is a rest: 0 holds, because the device never repeats it
+//	1 (2h) 0 (9h) 1 (40m) 0 (3d) 1            on change  is no silence: 0 holds
+//
+// Times are in milliseconds.
+package rhythm
+
+import (
+	"hash/fnv"
+	"math"
+	"slices"
+)
+
+const (
+	minute = 60_000
+	hour   = 60 * minute
+	day    = 24 * hour
+
+	// Forever is longer than any gap.
+	Forever = int64(1) << 48
+	// Instant is the Silence of an event, which holds only long enough to be seen.
+	Instant = int64(1000)
+	// Nearby is how many readings on each side of a gap are evidence about it.
+	Nearby = 16
+	// A device is silent after MissedReports of its intervals, and never before MinSilence.
+	MissedReports = 4
+	MinSilence    = int64(5 * minute)
+	// UnknownSilence replaces MinSilence for a device that keeps to no known interval. It allows for an hourly report with some delay.
+	UnknownSilence = int64(65 * minute)
+
+	// fewRepeats is how many repeated values can be an accident, such as a message after each reconnection.
+	fewRepeats = 2
+	// A value is low if it is at most the largest nearby value divided by lowDivisor.
+	lowDivisor = 8
+)
+
+// A Statement has what a channel's description says about its readings. The zero value says nothing.
+type Statement struct {
+	// Silence is the longest gap that is no silence, or Forever for a value that is sent on change. 0: the readings decide.
+	Silence int64 `cbor:",omitempty"`
+	// NeverRests says that 0 is a value like any other, as it is for a temperature.
+	NeverRests bool `cbor:",omitempty"`
+	// Amounts says that each reading stands for one interval, so that a single missing reading is a silence.
+	Amounts bool `cbor:",omitempty"`
+}
+
+// A Reading is a value, with the time since the reading before it.
+type Reading struct {
+	Pause  int64 // 0 if it is not known
+	Value  float64
+	IsText bool // Value is then a hash of the text
+}
+
+// A Habit is the way in which a device reports.
+type Habit int
+
+// The habits.
+const (
+	Irregular Habit = iota // also if there are too few readings to tell
+	OnTimer
+	OnChange
+)
+
+// A Hold says how long one reading holds.
+type Hold struct {
+	Habit    Habit
+	Interval int64 // the longest usual time between readings; 0 if it is not known
+	// Silence is the longest gap over which the reading holds. Before a longer gap, it holds only for Grace.
+	Silence, Grace int64
+	// Rest says that the device has stopped reporting because its value is 0 or low, and Fades that it counts as 0 from Grace on.
+	Rest, Fades bool
+}
+
+// Over returns for how long the reading holds if the next one comes after a gap.
+func (h Hold) Over(gap int64) int64 {
+	if gap <= h.Silence {
+		return gap
+	}
+	return min(h.Grace, gap)
+}
+
+// IsQuiet reports whether the device leaves out readings on purpose, because they would say nothing new.
+func (h Hold) IsQuiet() bool { return h.Habit == OnChange || h.Rest }
+
+// Of returns the Hold of the last of some readings. after has those that follow it, as far as they are known.
+func (s Statement) Of(before, after []Reading) Hold {
+	n := neighbours{before[max(len(before)-Nearby-1, 0):], after[:min(len(after), Nearby+1)]}
+	var h Hold
+	switch s.Silence {
+	case Forever:
+		return Hold{Habit: OnChange, Silence: Forever}
+	case 0:
+		h = n.assume(s)
+	default:
+		h = Hold{Habit: OnTimer, Interval: s.Silence / MissedReports, Silence: s.Silence}
+	}
+	h.Grace = before[len(before)-1].Pause
+	if h.Grace == 0 || h.Grace > h.Silence { // the reading is alone between two silences
+		h.Grace = h.Silence / MissedReports
+	}
+	if s.Amounts && h.Habit == OnTimer {
+		h.Grace = min(n.medianOr(h.Interval), h.Interval)
+		h.Silence = h.Grace * 3 / 2
+	}
+	return h
+}
+
+// AreSimilar reports whether two pauses can be those of one timer.
+func AreSimilar(a, b int64) bool { return 5*max(a-b, b-a) <= max(a, b) }
+
+// neighbours are the readings around a gap. The gap is the Pause of after[0].
+type neighbours struct{ before, after []Reading }
+
+// pairs yields each reading but the first with the one before it, and whether the gap lies between them.
+func (n neighbours) pairs(yield func(earlier, later Reading, isGap bool)) {
+	for i := 1; i < len(n.before); i++ {
+		yield(n.before[i-1], n.before[i], false)
+	}
+	earlier := n.before[len(n.before)-1]
+	for i, later := range n.after {
+		yield(earlier, later, i == 0)
+		earlier = later
+	}
+}
+
+// medianOr returns the median pause, or a default if there is no pause.
+func (n neighbours) medianOr(otherwise int64) int64 {
+	var space [2*Nearby + 1]int64
+	pauses := space[:0]
+	n.pairs(func(_, later Reading, _ bool) { pauses = append(pauses, later.Pause) })
+	if len(pauses) == 0 {
+		return otherwise
+	}
+	slices.Sort(pauses)
+	return pauses[(len(pauses)-1)/2]
+}
+
+// evidence is what the neighbours show.
+type evidence struct {
+	pauses, regular, repeats int // regular pauses are similar to the median
+	median                   int64
+	largest                  float64
+	states, negative         bool // all values are texts, 0 or 1; one is below 0
+}
+
+func (n neighbours) evidence() evidence {
+	e := evidence{median: n.medianOr(0), states: true}
+	n.pairs(func(earlier, later Reading, _ bool) {
+		e.pauses++
+		if AreSimilar(later.Pause, e.median) {
+			e.regular++
+		}
+		if earlier.Value == later.Value {
+			e.repeats++
+		}
+		for _, r := range [...]Reading{earlier, later} {
+			e.states = e.states && (r.IsText || r.Value == 0 || r.Value == 1)
+			if !r.IsText {
+				e.largest, e.negative = max(e.largest, r.Value), e.negative || r.Value < 0
+			}
+		}
+	})
+	return e
+}
+
+func (e evidence) habit() Habit {
+	isRegular := e.regular >= 2 && 5*e.regular >= 2*e.pauses
+	switch {
+	case e.pauses == 0:
+		return Irregular
+	case e.states && e.repeats == 0:
+		return OnChange // also a relay that a clock switches
+	case isRegular:
+		return OnTimer
+	case e.states && 2*e.repeats <= e.pauses, e.pauses > fewRepeats && 8*e.repeats <= e.pauses:
+		return OnChange
+	}
+	return Irregular
+}
+
+func (e evidence) isLow(r Reading) bool {
+	return !r.IsText && !e.negative && e.largest > 0 && r.Value <= e.largest/lowDivisor
+}
+
+// assume returns the Hold that the neighbours suggest, without its Grace.
+func (n neighbours) assume(s Statement) Hold {
+	e, last := n.evidence(), n.before[len(n.before)-1]
+	h := Hold{Habit: e.habit()}
+	// The second longest pause keeps two outages from vouching for each other. The pauses of a timer at rest say nothing about it at work.
+	var longest, second int64
+	n.pairs(func(earlier, later Reading, isGap bool) {
+		isRest := h.Habit == OnTimer && !e.isLow(last) && e.isLow(earlier) && later.Pause > UnknownSilence
+		if !isGap && !isRest {
+			longest, second = max(longest, later.Pause), max(second, min(longest, later.Pause))
+		}
+	})
+	h.Interval = second
+	if second == 0 {
+		h.Interval = longest
+	}
+	if h.Habit == OnTimer {
+		h.Interval = max(h.Interval, e.median)
+	}
+	switch {
+	case h.Habit == OnChange && e.states:
+		h.Silence = Forever
+	case h.Habit == OnChange: // a sensor that has failed must not keep its value for ever
+		h.Silence = max(MissedReports*longest, day)
+	case h.Habit == OnTimer && e.pauses > fewRepeats: // a device may send twice when it starts
+		h.Silence = max(MissedReports*h.Interval, MinSilence)
+	default:
+		h.Silence = max(MissedReports*h.Interval, UnknownSilence)
+	}
+	if s.NeverRests || s.Amounts || !e.isLow(last) {
+		return h
+	}
+	isZero := func(r Reading) bool { return r.Value == 0 }
+	isLong := len(n.after) == 0 || n.after[0].Pause > max(MissedReports*e.median, MinSilence)
+	switch {
+	case n.keepsReporting(isZero, e.median):
+	case last.Value == 0:
+		h.Rest, h.Silence = true, Forever
+	case !isLong || h.Habit != OnTimer:
+	case n.fades(e):
+		h.Rest, h.Fades, h.Silence = true, true, max(h.Silence, day)
+	case !n.keepsReporting(e.isLow, e.median) && slices.ContainsFunc(n.before, func(r Reading) bool { return !e.isLow(r) }):
+		h.Rest, h.Silence = true, max(h.Silence, day) // it has switched to standby
+	}
+	return h
+}
+
+// keepsReporting reports whether the device goes on at its usual pace while it has values of some sort.
+func (n neighbours) keepsReporting(isOfSort func(Reading) bool, usual int64) bool {
+	run, longest := 0, 0
+	n.pairs(func(earlier, later Reading, _ bool) {
+		if !isOfSort(earlier) || !isOfSort(later) || later.Pause > 2*usual {
+			run = 0
+			return
+		}
+		run++
+		longest = max(longest, run)
+	})
+	return longest > fewRepeats
+}
+
+// fades reports whether the value has sunk gradually until the gap, and starts as low after it. So does the power of a solar
+// inverter that sleeps at night.
+func (n neighbours) fades(e evidence) bool {
+	const fewest = 4
+	if len(n.before) < fewest || len(n.after) > 0 && !e.isLow(n.after[0]) {
+		return false
+	}
+	gradual := true
+	n.pairs(func(earlier, later Reading, _ bool) {
+		gradual = gradual && math.Abs(later.Value-earlier.Value) <= e.largest/2
+	})
+	return gradual && slices.ContainsFunc(n.before, func(r Reading) bool { return !e.isLow(r) })
+}
+
+// ValueOfText returns the Value of a Reading with a text. It is the text's FNV-1a hash, within what a float32 holds exactly.
+func ValueOfText(text string) float64 {
+	hash := fnv.New32a()
+	hash.Write([]byte(text))
+	return float64(hash.Sum32() >> 8)
+}

@@ -1,0 +1,186 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"math"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/warning"
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/telemetry/figure"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// ChannelDescription says what a channel is, as its type states it or as KeepMQ assumes it from the latest readings.
+type ChannelDescription struct {
+	Kind           string `json:"kind" doc:"number, counter, amount, state, event or text."`
+	KindAssumed    bool   `json:"kind_assumed,omitempty"`
+	Reports        string `json:"reports,omitempty" doc:"on-change, or an interval such as 15m."`
+	ReportsAssumed bool   `json:"reports_assumed,omitempty"`
+	Text           string `json:"text" doc:"All of it in words."`
+	Doubt          string `json:"doubt,omitempty" doc:"How the readings contradict the kind."`
+	SuggestedKind  string `json:"suggested_kind,omitempty" doc:"The kind that the readings fit, if there is a doubt."`
+}
+
+func describeChannels(ctx context.Context, r *history.Reader, all []history.Channel, items []Channel) error {
+	displays, err := r.Displays(ctx, all...)
+	if err != nil {
+		return err
+	}
+	for i, c := range all {
+		d, err := figure.Describe(ctx, c, displays[c.Name])
+		if err != nil {
+			return err
+		}
+		items[i].Description = &ChannelDescription{
+			Kind: string(d.Kind), KindAssumed: d.KindAssumed, Reports: d.Reports, ReportsAssumed: d.ReportsAssumed,
+			Text: d.String(), Doubt: d.Doubt, SuggestedKind: string(d.Suggested),
+		}
+	}
+	return nil
+}
+
+// InFigures asks for readings, or for a figure of each step.
+type InFigures struct {
+	InReadings
+	Step int64  `query:"step" minimum:"0" maximum:"31622400" doc:"Aggregate by this many seconds, counted from 1970 in UTC, and cut to the period."`
+	Zone string `query:"zone" maxLength:"60" doc:"A time zone such as Europe/Berlin or +05:30. Steps then follow its clocks, and weeks start on Monday."`
+
+	CalendarStep string `query:"calendar_step" enum:"month" doc:"In place of step: the months of the zone, or of UTC."`
+	Figure       string `query:"figure" enum:"average,sum,consumption" doc:"Default: the average with a step, else the readings. Without a step, of the period."`
+	Average      string `query:"average" enum:"readings,time" doc:"time, the default: by how long each reading held. readings: each counts alike."`
+}
+
+// query returns the steps that are asked for. Without a step, the whole period is one.
+func (in InFigures) query() (figure.Query, error) {
+	from, to := in.period()
+	q := figure.Query{From: from, To: to, Step: time.Duration(in.Step) * time.Second, Zone: in.Zone, Months: in.CalendarStep != ""}
+	switch {
+	case q.Months && q.Step != 0:
+		return q, errs.E(errs.Invalid, "give either step or calendar_step")
+	case in.Average != "" && in.Figure != "" && in.Figure != "average":
+		return q, errs.E(errs.Invalid, "average goes only with the figure average")
+	}
+	return q, nil
+}
+
+func (s *server) listReadings(ctx context.Context, actor iam.Actor, in *InFigures) (*body[list[Reading]], error) {
+	r, err := s.History.Reader(ctx, actor, in.org())
+	if err != nil {
+		return nil, err
+	}
+	c, err := r.Channel(ctx, in.Device, in.Channel)
+	if err != nil {
+		return nil, err
+	}
+	q, err := in.query()
+	if err != nil {
+		return nil, err
+	}
+	if err := c.WarnOfEarlierUnit(ctx, q.From); err != nil {
+		return nil, err
+	}
+	var items []Reading
+	switch {
+	case in.Figure == "consumption":
+		items, err = s.consumptionOf(ctx, r, c, q)
+	case in.Figure != "" || q.Step != 0 || q.Months || in.Average == "time":
+		items, err = figuresOf(ctx, c, q, in)
+	default:
+		items, err = singleReadings(ctx, c, q)
+	}
+	return &body[list[Reading]]{Body: list[Reading]{Items: items}}, err
+}
+
+func singleReadings(ctx context.Context, c history.Channel, q figure.Query) ([]Reading, error) {
+	single := history.Export{Channels: []history.Channel{c}, From: q.From, To: q.To}
+	if err := single.WarnOfExpired(ctx); err != nil {
+		return nil, err
+	}
+	points, err := c.Query(ctx, q.From, q.To, 0, q.Zone)
+	items := make([]Reading, len(points))
+	for i, p := range points {
+		items[i] = readingOf(p)
+	}
+	return items, err
+}
+
+// statedOf returns what is stated about a channel, which is all that its figures depend on.
+func statedOf(ctx context.Context, c history.Channel) (figure.Description, error) {
+	display, err := c.Display(ctx)
+	return figure.Stated(display.Meaning, display.Unit), err
+}
+
+func figuresOf(ctx context.Context, c history.Channel, q figure.Query, in *InFigures) ([]Reading, error) {
+	d, err := statedOf(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if in.Figure == "sum" && d.Kind == reading.KindCounter {
+		return nil, errs.E(errs.Invalid, "%s is a counter, so the sum of its readings means nothing; ask for the figure consumption", reading.QuoteChannel(c.Channel))
+	}
+	figures, err := figure.Of(ctx, c, d, q, time.Now())
+	items := make([]Reading, 0, len(figures))
+	for _, f := range figures {
+		item := Reading{Time: time.UnixMilli(f.From).UTC(), Min: &f.Min, Max: &f.Max, Count: f.Readings, Covered: partOf(f.Covered)}
+		switch {
+		case in.Figure == "sum":
+			item.Value = numberOf(f.Sum)
+		case in.Average != "readings":
+			item.Value, item.Estimated = numberOf(f.Average), f.Estimated
+		case f.Readings > 0:
+			item.Value = numberOf(tsdb.Point{Sum: f.Sum, Min: f.Min, Max: f.Max, Count: f.Readings}.Mean())
+		default:
+			continue
+		}
+		items = append(items, item)
+	}
+	return items, err
+}
+
+// partOf returns the share of a step that a figure covers, or nil if that is all of it.
+func partOf(covered float64) *float64 {
+	if !figure.IsPartial(covered) {
+		return nil
+	}
+	return new(math.Round(covered*1000) / 1000)
+}
+
+func (s *server) consumptionOf(ctx context.Context, r *history.Reader, c history.Channel, q figure.Query) ([]Reading, error) {
+	d, err := statedOf(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	m, err := s.Dashboards.ConsumptionOf(ctx, r, c, d, q)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range m.Findings {
+		subject := c.Source
+		if f.At != 0 {
+			subject += time.UnixMilli(f.At).UTC().Format(" (" + time.RFC3339 + ")")
+		}
+		warning.From(ctx).Add(f.Kind.Note(subject))
+	}
+	items := []Reading{}
+	for i, amount := range m.Amounts {
+		if math.IsNaN(amount) {
+			continue
+		}
+		items = append(items, Reading{
+			Time: time.UnixMilli(m.Edges[i]).UTC(), Value: numberOf(figure.Tidy(amount)), Covered: partOf(m.CoveredSoFar(i)),
+			Estimated: figure.IsEstimated(m.Spread[i], amount), Doubtful: m.Doubtful[i],
+		})
+	}
+	return items, nil
+}
+
+// numberOf returns a number as JSON has it, or nothing for a sum that has overflowed.
+func numberOf(v float64) exactNumber {
+	number, _ := json.Marshal(v)
+	return exactNumber(number)
+}
