@@ -31,7 +31,7 @@ type meaningFlag struct {
 
 func meaningFlags(f *history.MeaningForm) []meaningFlag {
 	return []meaningFlag{
-		{"kind", "what its values are: number, text, counter, state or auto", &f.Kind},
+		{"kind", "what its values are: number (a measurement), counter, amount (for an interval), state, event, text or auto", &f.Kind},
 		{"scale", "multiply each number by this", &f.Scale},
 		{"offset", "add this, after the scale", &f.Offset},
 		{"missing", "the values that mean no reading, as they are sent, such as 999,n/a", &f.Missing},

@@ -82,7 +82,11 @@ func historyQuery(e *env) *cobra.Command {
 		}
 		e.noteEnd(p.until)
 		head, row := readingColumns(p, strings.ToLower(figure))
-		return listOf(r.api().ListReadings(ctx, r.org, q)).print(e, head, row)
+		found, err := r.api().ListReadings(ctx, r.org, q)
+		if figure != "" && !slices.ContainsFunc(found.Items, func(x client.Reading) bool { return figureNote(x) != "" }) {
+			head = head[:len(head)-1]
+		}
+		return listOf(found, err).print(e, head, func(x client.Reading) []string { return row(x)[:len(head)] })
 	})
 }
 

@@ -347,6 +347,7 @@ func (s *Set) buildRoutes(p Process) {
 		Devices:   s.Registry.Devices,
 		Viewer:    s.History.Mapper.Viewer,
 		Meanings:  s.History.Meanings,
+		Computed:  s.History.Computed,
 		Schemas:   s.Registry.Verifier.EventSchemas,
 		Refusals:  s.Registry.RefusalLog,
 		Guard:     networks.Guard(),

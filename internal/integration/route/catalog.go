@@ -18,6 +18,8 @@ import (
 	"github.com/keepmq/keepmq/internal/notify/webhook"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/formula"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 const dialTimeout = 15 * time.Second
@@ -83,6 +85,7 @@ func (c catalog) Load(ctx context.Context, key delivery.Key) (*delivery.Job, err
 		if err != nil {
 			return nil, err
 		}
+		st.computed.beginBatch(func(q formula.Query) ([]reading.Value, error) { return c.cfg.Computed(ctx, key.Org, q) })
 		return st.decide, c.prepare(ctx, st, rights)
 	}
 	Ends{c.cfg.Engine, c.cfg.Guard, c.cfg.Sockets}.attach(job, key, r.Owner.Principal, p, sourceState{c.Service, key})

@@ -16,6 +16,8 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/mqtt/refusal"
+	"github.com/keepmq/keepmq/internal/telemetry/formula"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 // This file brings a route to the leader of a partition. The worker there asks control for its terms before
@@ -24,8 +26,9 @@ import (
 const (
 	getDefinition rpc.Method[struct{}, definition] = "route.definition"
 	// getTerms takes the number of the terms that the worker has, and returns nil if they still hold.
-	getTerms    rpc.Method[uint64, *terms]  = "route.terms"
-	noteRefusal rpc.Notice[refusal.Refusal] = "route.refusal"
+	getTerms    rpc.Method[uint64, *terms]                 = "route.terms"
+	noteRefusal rpc.Notice[refusal.Refusal]                = "route.refusal"
+	getComputed rpc.Method[formula.Query, []reading.Value] = "route.computed"
 )
 
 // A definition is a route with its secrets. It is neither stored nor logged.
@@ -77,6 +80,9 @@ func (s *Service) export(mux *rpc.Mux, job *delivery.Job, r *record, p *plan) {
 		}, nil
 	})
 	noteRefusal.Handle(mux, s.noteRefusal)
+	getComputed.Handle(mux, func(ctx context.Context, q formula.Query) ([]reading.Value, error) {
+		return s.cfg.Computed(ctx, r.key.Org, q)
+	})
 	owner := s.newRightsCache(r, p)
 	var last atomic.Pointer[terms]
 	var numbers atomic.Uint64
@@ -137,6 +143,7 @@ func (e Ends) Import(ctx context.Context, control *rpc.Conn, key delivery.Key) (
 			return nil, err
 		}
 		clear(st.topics)
+		st.computed.beginBatch(func(q formula.Query) ([]reading.Value, error) { return getComputed.Call(ctx, control, q) })
 		if t == nil {
 			return st.decide, nil
 		}

@@ -27,6 +27,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/storage/keyring"
 	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/formula"
 	"github.com/keepmq/keepmq/internal/telemetry/mapper"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
@@ -49,6 +50,8 @@ type Config struct {
 	Viewer func(context.Context, auth.OrgID, *mapping.Table) (*mapper.Viewer, error)
 	// Meanings returns the meanings that the device types declare for their channels.
 	Meanings func(context.Context, auth.OrgID) (reading.TypeMeanings, error)
+	// Computed returns the values that the history has computed from a message.
+	Computed func(context.Context, auth.OrgID, formula.Query) ([]reading.Value, error)
 	// Schemas returns the event schemas of an organisation's device types.
 	Schemas func(context.Context, auth.OrgID) (eventschema.Spec, error)
 	// Refusals is told of invalid events that routes publish.

@@ -29,6 +29,7 @@ type stage struct {
 	viewer   *mapper.Viewer        // only if the route needs readings, and a type has a preset
 	meanings reading.TypeMeanings  // only if it needs readings
 	topics   map[string]topicFacts // cache
+	computed computedState
 
 	// Only for records.
 	types      []string
@@ -193,7 +194,7 @@ func (s *stage) decide(in *delivery.Input) delivery.Outcome {
 		return s.toTopic(in, m)
 	}
 	if isDecoded && !transformed {
-		return keepRaw(s.withDecoded(m, decoded), revisions)
+		return keepRaw(s.withComputed(s.withDecoded(m, decoded)), revisions)
 	}
 	if transformed {
 		document = m.Payload
@@ -203,6 +204,9 @@ func (s *stage) decide(in *delivery.Input) delivery.Outcome {
 	outcome := s.toRemote(in, m, document, facts, transformed)
 	if !stated.IsZero() {
 		inheritTime(outcome.Message.Readings, stated)
+	}
+	if !transformed {
+		outcome = s.withComputed(outcome)
 	}
 	return keepRaw(outcome, revisions)
 }

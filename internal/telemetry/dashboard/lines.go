@@ -223,3 +223,9 @@ func nameLines(lines []Line) {
 func (v Value) statement() rhythm.Statement {
 	return figure.Stated(v.own.Meaning, v.own.Unit).Statement()
 }
+
+// IsSums reports whether the points are sums of their steps, which no single reading continues.
+func (l Line) IsSums() bool { return l.perStep == Sum }
+
+// Channel returns the channel of the line, or of the first device that it combines.
+func (l Line) Channel() tsdb.Name { return l.channel.Name }

@@ -132,7 +132,7 @@ func TestTimeline(t *testing.T) {
 	w.equal(w.states("door"), "[0[{0 10} {12 16} {200 208}] 1[{10 12}]]")
 
 	w.record("cold-2", "celsius", 0, 4, 9)
-	w.equal(w.states("celsius", Threshold{Above: new(8.0), Level: Critical}), "[normal[{0 2}] critical[{2 1000}]]")
+	w.equal(w.states("celsius", Threshold{Above: new(8.0), Level: Critical}), "[normal[{0 2}] critical[{2 4}]]") // a measurement does not hold for ever
 
 	for i := range 50 {
 		w.record("cold-2", "count", i, i)

@@ -114,7 +114,7 @@ func TestAveragesHideNoBreach(t *testing.T) {
 	w := newWorld(t)
 	w.record("cold-2", "celsius", 0, 4, 4, 4, 15, 4, 4)
 	w.record("cold-3", "celsius", 0, 5, 5, 5, -1, 5, 5)
-	w.record("cold-10", "celsius", 0, 3, 4, 5)
+	w.record("cold-10", "celsius", 0, 3, 4, 5, 5, 4, 3)
 	month := func(source PanelSource) Content {
 		p := Panel{Kind: KindSeries, Sources: []PanelSource{source}, Thresholds: []Threshold{{Above: new(2.0), Below: new(8.0), Level: Good}}}
 		v := require.Value(w.Preview(t.Context(), w.owner, w.org, Definition{Name: "Test", Panels: []Panel{p}}, ""))
@@ -132,7 +132,7 @@ func TestAveragesHideNoBreach(t *testing.T) {
 	state := map[string]history.Display{"celsius": {Meaning: &reading.Meaning{Kind: reading.KindState}}}
 	require.OK(t, w.History.SetTypeDisplays(t.Context(), w.owner, w.org, "fridge", state))
 	c = month(allFridges)
-	w.equal([]any{means(c.Lines[0]), means(c.Lines[2]), c.Caption()[:11]}, "[[15] [5] last values]")
+	w.equal([]any{means(c.Lines[0]), means(c.Lines[2]), c.Caption()[:11]}, "[[15] [3] last values]")
 }
 
 func TestTrackerWithoutAFixStays(t *testing.T) {

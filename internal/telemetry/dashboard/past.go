@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/telemetry/figure"
@@ -128,13 +129,13 @@ func (l *Line) choosePoints(p Panel) {
 		l.perStep = p.PerStep
 	case d.IsInstant():
 		l.perStep = Sum
-	case showsChanges || !d.KindAssumed && (d.Kind == reading.KindCounter || d.Kind == reading.KindState):
+	case showsChanges || d.Kind == reading.KindCounter || d.Kind == reading.KindState && !d.KindAssumed:
 		l.perStep = lastNumber
 	default:
 		l.perStep = Mean
 	}
 	l.weighted = l.perStep == Mean && takesAverages
-	l.Stepped = l.perStep != Sum && (d.IsOnChange() || d.Kind == reading.KindState)
+	l.Stepped = l.perStep != Sum && (d.IsOnChange() || d.Kind == reading.KindState && (l.combine == "" || !d.KindAssumed))
 }
 
 // reader returns the reader for those devices of a line that have a description.
@@ -162,13 +163,16 @@ func (l *Line) pointOf(f *figure.Figure) (tsdb.Point, bool) {
 
 func number(v float64) tsdb.Point { return tsdb.Point{Sum: v, Min: v, Max: v, Count: 1} }
 
-// describe gives a line its Description. A combined line takes only what is stated.
+// describe gives a line its Description. A combined line has the kind of its first device, and shows changes if any type states those.
 func (l *Line) describe(ctx context.Context) (err error) {
-	if l.combined != nil {
-		l.Description = figure.Stated(l.Display.Meaning, l.Display.Unit)
-		return nil
-	}
 	l.Description, err = figure.Describe(ctx, l.channel, l.own)
+	if l.combined == nil {
+		return err
+	}
+	l.Description.Reports, l.Description.ReportsAssumed = "", false
+	if slices.ContainsFunc(l.combined.descriptions, figure.Description.IsOnChange) {
+		l.Description.Reports = reading.OnChange
+	}
 	return err
 }
 

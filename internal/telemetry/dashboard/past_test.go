@@ -21,7 +21,7 @@ func TestSilenceByOwnRhythm(t *testing.T) {
 	for day := range 5 {
 		w.record("cold-2", "litres", -600-1440*day, 100)
 	}
-	w.record("cold-3", "litres", -1, 20, 20, 20, 20)
+	w.record("cold-3", "litres", 0, 20, 20, 20)
 	w.record("cold-10", "litres", 30, 3, 3, 3)
 	sum := panelOf(KindValue, PanelSource{Channel: "litres", Combine: Sum})
 	w.equal(latestTexts(w.show(sum)), "[Sum of 2, 1 silent=103]")
@@ -38,8 +38,9 @@ func TestSilenceByOwnRhythm(t *testing.T) {
 
 func TestValuesSentOnChangeAreSteps(t *testing.T) {
 	w := newWorld(t)
-	w.record("cold-2", "target", -400_000, 15)
-	w.record("cold-2", "target", -290_000, 18)
+	w.record("cold-2", "target", -421_000, 15)
+	w.record("cold-2", "target", -420_000, 21)
+	w.record("cold-2", "target", -205_000, 18)
 	w.record("cold-2", "target", -200_000, 16.5)
 	w.record("cold-2", "target", 300, 24)
 	w.record("cold-3", "target", -200_000, 20)

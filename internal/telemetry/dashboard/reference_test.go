@@ -54,18 +54,29 @@ type modelDevice struct {
 }
 
 // valuesBefore returns the last value before a time of each device that is not silent. It is not sure
-// while one is about to become so.
-func valuesBefore(fleet []modelDevice, at int64) (values []float64, sure bool) {
+// while one is about to become so. Looking back, a device is silent from its first missing report on.
+func valuesBefore(fleet []modelDevice, at int64, looksBack bool) (values []float64, sure bool) {
 	for _, d := range fleet {
-		var last sample
+		var previous, last sample
 		for _, s := range d.samples {
 			if s.at < at {
-				last = s
+				previous, last = last, s
 			}
 		}
-		if age := at - last.at; d.every == 0 || age <= d.every*7/2 {
+		holds, lost := d.every*7/2, 5*d.every+5*minuteMillis
+		if looksBack && d.every > 0 && at-last.at <= minuteMillis && last.at-previous.at > holds {
+			return nil, false // it is back, and counts for a part of this minute
+		}
+		isNext := func(s sample) bool { return s.at > last.at && s.at <= last.at+holds }
+		if looksBack && !slices.ContainsFunc(d.samples, isNext) && time.Now().UnixMilli()-last.at > lost {
+			holds, lost = d.every*9/10, d.every*11/10+minuteMillis
+		}
+		if sinceLast := time.Now().UnixMilli() - last.at; looksBack && sinceLast > holds && sinceLast <= lost && at-last.at > d.every*9/10 {
+			return nil, false // it may be silent by now
+		}
+		if age := at - last.at; d.every == 0 || age <= holds {
 			values = append(values, last.value)
-		} else if age <= 5*d.every+5*minuteMillis {
+		} else if age <= lost {
 			return nil, false
 		}
 	}
@@ -117,13 +128,13 @@ func TestCombinedValuesAgainstAReference(t *testing.T) {
 			line, compared := w.show(p).Lines[0], 0
 			w.equal(line.Points[0].At().Equal(w.start), "true")
 			for _, point := range line.Points {
-				if values, sure := valuesBefore(fleet, point.Time+minuteMillis); sure {
+				if values, sure := valuesBefore(fleet, point.Time+minuteMillis, true); sure {
 					w.near(point.Mean(), plainCombination(how, values), seed, how, point.At().Sub(w.start))
 					compared++
 				}
 			}
 			w.equal(compared > 100, "true")
-			if values, sure := valuesBefore(fleet, line.Last.Time+1); sure {
+			if values, sure := valuesBefore(fleet, line.Last.Time+1, false); sure {
 				w.near(line.Last.Mean(), plainCombination(how, values), seed, how, "latest")
 			}
 		}

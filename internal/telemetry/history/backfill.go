@@ -321,12 +321,19 @@ func (job *backfillJob) add(at tsdb.Reading, result formula.Result, stored []tsd
 	case result.Gap == nil:
 		job.values = append(job.values, computedReading(at, result))
 	case !result.Gap.Expected:
-		job.Gaps++
-		if job.Gap == "" && result.Gap.Cause == formula.Failed {
-			job.Gap = "the formula has failed" // its error may quote a reading, which must not remain after an erasure
-		} else if job.Gap == "" {
-			job.Gap = result.Gap.Error()
-		}
+		job.addGaps(1, result.Gap)
+	}
+}
+
+// addGaps counts some gaps, and keeps the reason of the job's first.
+func (job *backfillJob) addGaps(n int64, first *formula.Gap) {
+	job.Gaps += n
+	switch {
+	case n == 0 || job.Gap != "":
+	case first.Cause == formula.Failed:
+		job.Gap = "the formula has failed" // its error may quote a reading, which must not remain after an erasure
+	default:
+		job.Gap = first.Error()
 	}
 }
 

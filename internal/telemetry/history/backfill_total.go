@@ -32,7 +32,8 @@ func (s *Service) prepareTotal(ctx context.Context, job *backfillJob, p *formula
 	if found.lastUnexplained >= 0 {
 		job.Continued++
 	}
-	if found.firstWrong < 0 {
+	if found.firstWrong < 0 { // nothing is computed again, so nothing else counts the gaps
+		job.addGaps(found.gaps, found.firstGap)
 		job.From = x.to
 		return nil
 	}

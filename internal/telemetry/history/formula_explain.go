@@ -27,6 +27,9 @@ type explainer struct {
 	continues       bool  // the last stored value was explained
 	lastUnexplained int64 // the time of the last value that is not explained, or -1
 	firstWrong      int64 // the time of the first value after that which is missing or out of date, or -1
+
+	gaps     int64 // the moments that have no value, and should have one
+	firstGap *formula.Gap
 }
 
 // explain runs the rest of a replay.
@@ -47,6 +50,9 @@ func (x *replay) explain(ctx context.Context) (*explainer, error) {
 func (e *explainer) take(at tsdb.Reading, result formula.Result, stored []tsdb.Point) {
 	if len(e.explained) > 0 {
 		stored = slices.DeleteFunc(slices.Clone(stored), func(p tsdb.Point) bool { return slices.Contains(e.explained, p) })
+	}
+	if gap := result.Gap; gap != nil && !gap.Expected && len(stored) == 0 {
+		e.gaps, e.firstGap = e.gaps+1, cmp.Or(e.firstGap, gap)
 	}
 	latest := e.x.device.Latest
 	i := indexOfResult(stored, result)

@@ -213,7 +213,7 @@ func (n neighbours) assume(s Statement) Hold {
 		h.Silence = Forever
 	case h.Habit == OnChange: // a sensor that has failed must not keep its value for ever
 		h.Silence = max(MissedReports*longest, day)
-	case h.Habit == OnTimer && e.pauses > fewRepeats: // a device may send twice when it starts
+	case h.Habit == OnTimer && (e.pauses > fewRepeats || e.median >= minute): // a device may send twice when it starts
 		h.Silence = max(MissedReports*h.Interval, MinSilence)
 	default:
 		h.Silence = max(MissedReports*h.Interval, UnknownSilence)

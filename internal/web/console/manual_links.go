@@ -41,6 +41,7 @@ var manualSections = map[string]string{
 	"/connect":                "guides/devices.md#connect-a-device",
 
 	"/dashboards":           "guides/dashboards.md",
+	"/dashboards/meaning":   "guides/meanings.md#check-what-keepmq-assumes",
 	"/dashboards/exchanges": "guides/consumption.md#record-that-a-meter-was-replaced",
 	"/dashboards/channels":  "guides/history.md",
 

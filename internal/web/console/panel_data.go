@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
+	figures "github.com/keepmq/keepmq/internal/telemetry/figure"
 )
 
 // This file has the data of the panels that scripts draw.
@@ -38,6 +39,8 @@ type plotLine struct {
 	Values   []*float64 `json:"values"`
 	Lowest   []*float64 `json:"lowest,omitempty"`
 	Highest  []*float64 `json:"highest,omitempty"`
+	// Covered has the percentage of its step for each point that stands for only a part, by the point's time.
+	Covered map[int64]float64 `json:"covered,omitempty"`
 }
 
 // Plot returns the JSON of the panel's plotData.
@@ -45,7 +48,7 @@ func (p panel) Plot() (string, error) {
 	data := plotData{Lines: []plotLine{}, Min: p.Min, Max: p.Max, Thresholds: p.Thresholds}
 	for _, line := range p.Lines {
 		x := plotLine{Name: line.Name, Unit: line.Display.Unit, Decimals: line.Display.Decimals, MaxGap: line.MaxGap}
-		x.Stepped, x.Live = line.Stepped, p.PerStep != dashboard.Sum && p.Step == ""
+		x.Stepped, x.Live = line.Stepped, !line.IsSums() && p.Step == ""
 		if !line.OtherUnit {
 			data.Unit = &line.Display.Unit
 		}
@@ -60,6 +63,12 @@ func (p panel) Plot() (string, error) {
 				add(line.Points[i-1].Time+line.Steps.Length.Milliseconds(), nil, nil, nil)
 			}
 			add(point.Time, finite(point.Mean()), finite(point.Min), finite(point.Max))
+			if figures.IsPartial(line.Covered[i]) {
+				if x.Covered == nil {
+					x.Covered = map[int64]float64{}
+				}
+				x.Covered[max(point.Time, p.Board.From)] = math.Floor(100 * line.Covered[i])
+			}
 		}
 		data.Lines = append(data.Lines, x)
 	}

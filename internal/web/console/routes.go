@@ -126,6 +126,8 @@ func (s *server) dashboardRoutes(mux *http.ServeMux) {
 	mux.Handle("GET /shared/{org}/{token}", s.page(s.sharedDashboard))
 	mux.Handle("GET /devices/types/formula", s.person(s.formula))
 	mux.Handle("POST /devices/types/formula", s.person(with(s.ofOrg, s.changeFormula)))
+	mux.Handle("GET /dashboards/meaning", s.person(shows(s.channelMeaning)))
+	mux.Handle("POST /dashboards/meaning", s.person(with(s.ofOrg, s.stateChannelMeaning)))
 	mux.Handle("GET /devices/types/channels", s.person(shows(s.typeChannels)))
 	mux.Handle("POST /devices/types/channels", s.person(with(s.ofOrg, s.changeTypeChannels)))
 	mux.Handle("GET /brand.css", s.person(with(s.queryOrg, s.brandStyle)))

@@ -1,8 +1,9 @@
 package prom
 
 import (
+	"fmt"
 	"math/rand/v2"
-	"slices"
+	"strings"
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/require"
@@ -13,7 +14,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-func TestAnAveragedCounterHasAWarning(t *testing.T) {
+func TestABareCounterIsNotAveraged(t *testing.T) {
 	f := start(t)
 	var readings []tsdb.Reading
 	for i := range 72 {
@@ -23,17 +24,11 @@ func TestAnAveragedCounterHasAWarning(t *testing.T) {
 	require.Value(f.registry.Devices.CreateDeviceType(t.Context(), root, records.DeviceType{Org: org.Org(), ID: "pump"}))
 	counter := map[string]history.Display{"kwh": {Meaning: &meanings.Meaning{Kind: meanings.KindCounter}}}
 	require.OK(t, f.history.SetTypeDisplays(t.Context(), root, org.Org(), "pump", counter))
-	for query, want := range map[string]bool{
-		"kwh": true, "kwh - kwh offset 1d": true, "sum(kwh)": true,
-		"celsius": false, "max(kwh)": false, "increase(kwh[1d])": false, "last_over_time(kwh[1d])": false, `kwh{aggregate="avg"}`: false,
-	} {
-		_, warnings := samplesOf(t, f.ask(org, fromMidnight(query, day, 2)))
-		if slices.Contains(warnings, warnAveragedCounter) != want {
-			t.Errorf("%s has the warnings %q", query, warnings)
+	for query, want := range map[string]float64{"kwh": 24, "sum(kwh)": 24, "max(kwh)": 24, `kwh{aggregate="avg"}`: 12.5, "celsius": 20} {
+		got, warnings := samplesOf(t, f.ask(org, fromMidnight(query, day, 2)))
+		if !strings.Contains(fmt.Sprint(got), fmt.Sprint(":", want)) || len(warnings) > 0 {
+			t.Errorf("%s gives %v with the warnings %q, want %v for the first day", query, got, warnings, want)
 		}
-	}
-	if _, warnings := samplesOf(t, f.ask(org, fromMidnight("kwh", 60, 2))); len(warnings) > 0 {
-		t.Errorf("steps of a minute have the warnings %q", warnings)
 	}
 }
 

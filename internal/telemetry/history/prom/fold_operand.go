@@ -79,6 +79,11 @@ func (o *operand) scan(ctx context.Context, sc scope, m metric) error {
 	}
 	var sampled []tsdb.Point
 	addPoints := func(name tsdb.Name, points []tsdb.Point) error {
+		c, _ := sc.fleet.Channel(name) // the fleet has named it
+		points, err := followKind(ctx, how, c, points)
+		if err != nil {
+			return err
+		}
 		out.floats = out.floats[:0]
 		sampled = how.samples(sampled, points)
 		for i := range sampled {
@@ -86,12 +91,6 @@ func (o *operand) scan(ctx context.Context, sc scope, m metric) error {
 		}
 		if len(points) > r.Limit || len(out.floats) > out.room {
 			return errLongSeries
-		}
-		if how.averaged {
-			c, _ := sc.fleet.Channel(name) // the fleet has named it
-			if err := s.warnOfAveragedCounter(ctx, how, c); err != nil {
-				return err
-			}
 		}
 		units.check(name)
 		return o.add(ctx, s.appendSource(set, name.Source), out.floats)

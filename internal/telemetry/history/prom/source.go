@@ -103,15 +103,15 @@ func (s *source) load(ctx context.Context, from, to int64, matchers []*labels.Ma
 		if err != nil {
 			return nil, err
 		}
+		if points, err = followKind(ctx, how, c.Channel, points); err != nil {
+			return nil, err
+		}
 		floats, err := s.sample(how, how.samples(nil, points))
 		if err != nil {
 			return nil, err
 		}
 		if len(floats) == 0 {
 			continue
-		}
-		if err := s.warnOfAveragedCounter(ctx, how, c.Channel); err != nil {
-			return nil, err
 		}
 		units.check(c.Name)
 		selected = append(selected, promql.Series{Metric: c.labels, Floats: floats})
@@ -164,22 +164,22 @@ func (u unitCheck) check(name tsdb.Name) {
 	}
 }
 
-const warnAveragedCounter = "With steps of over 5 minutes, the bare name of a counter is its average in each step, and not its reading. " +
-	"For readings write last_over_time(NAME[STEP]), and for consumption increase(NAME[STEP])."
-
-// warnOfAveragedCounter warns if a sampling averages a channel that its type states to be a counter.
-func (s *source) warnOfAveragedCounter(ctx context.Context, how sampling, c history.Channel) error {
-	if !how.averaged || slices.Contains(s.warnings, warnAveragedCounter) {
-		return nil
+// followKind returns the aggregates that a bare name shows of a channel. The average of a counter is a reading that it never had,
+// so a counter gets its highest reading of each step instead.
+func followKind(ctx context.Context, how sampling, c history.Channel, points []tsdb.Point) ([]tsdb.Point, error) {
+	if !how.averaged {
+		return points, nil
 	}
 	isCounter, err := c.IsCounter(ctx)
-	if err != nil {
-		return err
+	if err != nil || !isCounter {
+		return points, err
 	}
-	if isCounter {
-		s.warn(warnAveragedCounter)
+	points = slices.Clone(points)
+	for i := range points {
+		p := &points[i]
+		p.Min, p.Sum = p.Max, p.Max*float64(p.Count)
 	}
-	return nil
+	return points, nil
 }
 
 // samplesPerRate is how many samples a rate's window gets if it cannot have all readings.

@@ -100,7 +100,9 @@ function showValues(plot) {
   const rows = data.lines.flatMap((line, i) => {
     const at = nearest(u.data[line.series], idx);
     if (at < 0 || plot.hidden.has(i) || Math.abs(u.data[0][at] - u.data[0][idx]) > line.maxGap) return [];
-    return [{ colour: i % palette, name: line.name, value: valueText(line, u.data[line.series][at]) }];
+    const covered = line.covered?.[u.data[0][at]];
+    const part = covered === undefined ? "" : ` (covers ${covered}%)`;
+    return [{ colour: i % palette, name: line.name, value: valueText(line, u.data[line.series][at]) + part }];
   });
   const box = u.over.getBoundingClientRect();
   showTip(box.left + left, box.top + top, fullTime(u.data[0][idx]), rows);
