@@ -29,7 +29,7 @@ var frontEnds = []string{
 // agentMayLink is all that the small program keepmq-edge may hold, with the packages below each.
 var agentMayLink = []string{
 	"cmd/keepmq-edge", "internal/edge", "internal/mqtt", "internal/base",
-	"internal/telemetry/reading", "internal/ota/artifact/pull", "internal/ota/artifact/tuf",
+	"internal/telemetry/reading", "internal/telemetry/rhythm", "internal/ota/artifact/pull", "internal/ota/artifact/tuf",
 }
 
 // withoutLibraries are the packages below internal/ that import no other module. They decide

@@ -335,9 +335,12 @@ func (m *Meter) add(step int, amount float64) {
 }
 
 // ConsumptionOf returns the Usage of one channel. exchanges are those of its meter.
-func ConsumptionOf(ctx context.Context, r *history.Reader, c history.Channel, d Description, exchanges []Exchange, q Query, now time.Time) (*Meter, error) {
+func ConsumptionOf(
+	ctx context.Context, r *history.Reader, c history.Channel, d Description, exchanges []Exchange, q Query, now time.Time,
+) (*Meter, error) {
 	if unit.IsMomentary(d.Unit) && d.Kind != reading.KindCounter && !d.IsInstant() {
-		return nil, errs.E(errs.Invalid, "%s is in %s, so it has no consumption; choose a meter's total, such as one in kWh", reading.QuoteChannel(c.Channel), d.Unit)
+		return nil, errs.E(errs.Invalid, "%s is in %s, so it has no consumption; choose a meter's total, such as one in kWh",
+			reading.QuoteChannel(c.Channel), d.Unit)
 	}
 	steps, err := q.steps()
 	if err != nil {

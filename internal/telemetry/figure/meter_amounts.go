@@ -33,14 +33,22 @@ func (m *Meter) addAmounts(all Meters, name tsdb.Name, points []tsdb.Point) {
 		m.contradict(NoAmount)
 		return
 	}
-	first := rhythm.Forever
+	first, latest := rhythm.Forever, -1 // latest is the last step with an amount
 	for i := range within {
 		p := &within[i]
 		step := m.Index(p.Time)
 		if step < 0 || step >= m.Count() {
 			continue
 		}
-		m.add(step, conversion.Apply(p.Sum))
+		switch {
+		case p.Count > 0:
+			m.add(step, conversion.Apply(p.Sum))
+			latest = step
+		case p.Weight != nil && p.Weight.Quiet:
+			m.add(step, 0)
+		case latest >= 0 && p.Weight != nil && 2*p.Weight.Covered > p.Weight.End-p.Time:
+			m.Spread[latest] = m.Amounts[latest] // its interval is longer than a step
+		}
 		if p.Weight != nil {
 			m.Covered[step] += float64(p.Weight.Covered) / float64(m.Edges[step+1]-m.Edges[step])
 		}

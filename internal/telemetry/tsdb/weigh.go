@@ -1,6 +1,7 @@
 package tsdb
 
 import (
+	"math"
 	"math/bits"
 	"slices"
 
@@ -121,6 +122,9 @@ func (w *weigher) weigh(a *aggregation, points []Point) ([]Point, error) {
 		if len(sums) > 0 && sums[0].start == p.Time {
 			t, sums = sums[0], sums[1:]
 		}
+		if p.Count == 0 && t.Covered == 0 {
+			continue
+		}
 		weights = append(weights, w.finish(&p, &t))
 		p.Weight = &weights[len(weights)-1]
 		all = append(all, p)
@@ -135,6 +139,9 @@ func (w *weigher) finish(p *Point, t *periodSum) Weight {
 	}
 	t.closeSlots()
 	t.Average, p.Estimated = tidy(t.base+t.integral/float64(t.Covered)), t.estimated
+	if math.IsInf(t.Average, 0) || math.IsNaN(t.Average) {
+		t.Average = t.base
+	}
 	if p.Count == 1 && t.onTimer > 0 {
 		whole := period{t.start, t.End}
 		if t.start == w.a.span.start || t.End == w.a.span.end { // it may be cut
@@ -189,7 +196,7 @@ func (w *weigher) integrate(end int) {
 		if h.Habit == rhythm.OnTimer && (!h.Rest || h.Grace >= h.Interval/2) {
 			w.noteTimer(r.at, h.Interval)
 		}
-		w.hold(r.lastAt, until, r.last, false, h.IsQuiet())
+		w.hold(r.lastAt, until, r.last, false, h.IsQuiet() || w.Stated.Amounts && h.Habit != rhythm.OnTimer)
 	}
 }
 

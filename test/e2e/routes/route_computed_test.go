@@ -2,10 +2,13 @@ package routes
 
 import (
 	"fmt"
+	"net/http"
 	"path/filepath"
 	"slices"
 	"testing"
 	"time"
+
+	keepmq "github.com/keepmq/keepmq/client"
 
 	"github.com/keepmq/keepmq/internal/mqtt"
 	"github.com/keepmq/keepmq/test/framework/routedb"
@@ -17,7 +20,8 @@ func TestComputedChannelsReachTheDatabase(t *testing.T) {
 	d := newRouteFixture(t, filepath.Join(t.TempDir(), "data"))
 	d.Typed("type create meter --events meter/{device}", "")
 	d.Typed("type channel meter total --formula p1+p2", "")
-	d.Typed("route create all --from meter/# --layout readings --table readings --to "+d.db.URL()+" --username "+routedb.User+" --authority "+d.db.CAFile, "Created")
+	destination := " --to " + d.db.URL() + " --username " + routedb.User + " --authority " + d.db.CAFile
+	d.Typed("route create all --from meter/# --layout readings --table readings"+destination, "Created")
 	c, _ := d.Raw(d.Someone("publisher"), mqtt.V5, true, 0)
 	defer c.Close()
 	start := time.Now().Add(-time.Minute).Unix()
@@ -39,6 +43,11 @@ func TestComputedChannelsReachTheDatabase(t *testing.T) {
 	}
 	send(0, `"p1": 1, "p2": 2`)
 	send(10, `"p1": 5`)
+	d.Await("the route has made its table", func() bool {
+		var r keepmq.Route
+		d.API.Call(http.MethodGet, "/orgs/plain1/routes/all", nil, &r)
+		return r.Status.Delivered > 0
+	})
 	await("total=3", "total=7")
 	d.Typed("type channel meter used --formula ($previous(used)??0)+p1", "")
 	send(20, `"p1": 1, "p2": 7`)
