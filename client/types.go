@@ -115,6 +115,7 @@ type AlarmRule struct {
 	SilentSeconds int64            `json:"silent_seconds,omitzero"` // Time without a reading.
 	Told          []string         `json:"told,omitzero"`           // Whom it reaches as things are, in words.
 	Type          string           `json:"type,omitzero"`           // Only the devices of this type.
+	Unit          string           `json:"unit,omitzero"`           // Of its numbers, which are converted to each type's unit. Default: the channel's.
 	Warning       string           `json:"warning,omitzero"`        // Why the rule cannot raise an alarm as things are.
 	Where         string           `json:"where,omitzero"`          // Only the devices that meet this condition at the time.
 }
@@ -137,6 +138,7 @@ type AlarmRuleChange struct {
 	Severity      *string          `json:"severity,omitzero"`
 	SilentSeconds *int64           `json:"silent_seconds,omitzero"`
 	Type          *string          `json:"type,omitzero"`
+	Unit          *string          `json:"unit,omitzero"`  // Of its numbers. Empty: the channel's, as with a new channel.
 	Where         *string          `json:"where,omitzero"` // Empty: no condition on devices.
 }
 
@@ -691,21 +693,23 @@ type ChannelDescription struct {
 
 // ChannelDisplay is as the API has it.
 type ChannelDisplay struct {
-	Channel  string            `json:"channel"`
-	Decimals *int64            `json:"decimals,omitzero"` // From 0 to 9. Default: five significant digits.
-	Formula  *string           `json:"formula,omitzero"`  // Computes the channel. If it is left out, it stays. An empty one removes it.
-	Label    string            `json:"label,omitzero"`
-	MaxAge   string            `json:"max_age,omitzero"` // With formula: how old an input may be, such as 5s. Default: as the input reports.
-	Meaning  ChannelMeaning    `json:"meaning,omitzero"` // If it is left out, it stays as it is. To remove it, send only the kind auto.
-	States   map[string]string `json:"states,omitzero"`  // Names of values, such as open for 1.
-	Unit     string            `json:"unit,omitzero"`
+	Channel      string            `json:"channel"`
+	Decimals     *int64            `json:"decimals,omitzero"`      // From 0 to 9. Default: five significant digits.
+	Formula      *string           `json:"formula,omitzero"`       // Computes the channel. If it is left out, it stays. An empty one removes it.
+	FormulaUnits map[string]string `json:"formula_units,omitzero"` // By channel: the units that the formula reads and gives. They stay with its text.
+	Label        string            `json:"label,omitzero"`
+	MaxAge       string            `json:"max_age,omitzero"` // With formula: how old an input may be, such as 5s. Default: as the input reports.
+	Meaning      ChannelMeaning    `json:"meaning,omitzero"` // If it is left out, it stays as it is. To remove it, send only the kind auto.
+	States       map[string]string `json:"states,omitzero"`  // Names of values, such as open for 1.
+	Unit         string            `json:"unit,omitzero"`
 }
 
 // ChannelDisplays is as the API has it.
 type ChannelDisplays struct {
 	ChangedAt time.Time        `json:"changed_at,omitzero"` // When the devices changed to today's unit. Default: when the type did.
 	Channels  []ChannelDisplay `json:"channels"`
-	Past      string           `json:"past,omitzero"` // Their readings from before a change of unit are to be converted, or were in today's unit.
+	Past      string           `json:"past,omitzero"`      // Their readings from before a change of unit are to be converted, or were in today's unit.
+	TakeOver  bool             `json:"take_over,omitzero"` // A new formula may replace a channel that devices send.
 }
 
 // ChannelMeaning is as the API has it.

@@ -31,6 +31,7 @@ func ruleFlags(c *cobra.Command, severity string) *client.AlarmRule {
 	f.Float64Var(&x.Below, "below", 0, "trigger below this value; with --above, outside the range")
 	f.Float64Var(&x.Rate, "rate", 0, "trigger when the value changes by more than this per minute")
 	f.Float64Var(&x.Hysteresis, "hysteresis", 0, "clear only when the value is back by this much")
+	f.StringVar(&x.Unit, "unit", "", "the unit of these numbers (default: the channel's)")
 	f.Var((*seconds)(&x.ForSeconds), "for", "trigger only when the condition has held this long")
 	f.Var((*seconds)(&x.SilentSeconds), "silent", "trigger after this long without a reading")
 	f.StringArrayVar(&x.Notify, "notify", nil, "tell this contact at once, in place of those that choose such alarms; repeatable")
@@ -117,6 +118,7 @@ func alarmRuleSet(e *env) *cobra.Command {
 			Below:         ifGiven(c, "below", x.Below),
 			Rate:          ifGiven(c, "rate", x.Rate),
 			Hysteresis:    ifGiven(c, "hysteresis", x.Hysteresis),
+			Unit:          ifGiven(c, "unit", x.Unit),
 			ForSeconds:    ifGiven(c, "for", x.ForSeconds),
 			SilentSeconds: ifGiven(c, "silent", x.SilentSeconds),
 			Hours:         ifGiven(c, "hours", x.Hours),

@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmq/keepmq/client"
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/telemetry/formula"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
@@ -20,7 +21,7 @@ type displayFlags struct {
 	label, unit, decimals, states string
 	formula, maxAge, try, past    string
 	since, changedAt              pastTime
-	reset, replace, yes           bool
+	reset, replace, yes, takeOver bool
 }
 
 // A meaningFlag sets one field of a channel's meaning.
@@ -135,9 +136,10 @@ func typeChannel(e *env) *cobra.Command {
 	}
 	c.Flags().StringVar(&f.formula, "formula", "", "compute it from other channels and the metadata, as in p1 + p2")
 	c.Flags().StringVar(&f.maxAge, "max-age", "", "how old the formula's inputs may be (default: four of their --reports, or 20m)")
-	c.Flags().StringVar(&f.past, "past", "", "readings from before a change of unit: convert them, or same if they were in this unit all along")
+	c.Flags().StringVar(&f.past, "past", "", "readings and limits from before a change of unit or scale: convert them, or same if they were right all along")
 	c.Flags().Var(&f.changedAt, "changed-at", "when the devices changed to this unit, if that was earlier: a time or a date")
 	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask before --replace")
+	c.Flags().BoolVar(&f.takeOver, "take-over", false, "let the formula replace a channel that devices send")
 	c.Flags().BoolVar(&f.reset, "reset", false, "remove all of these")
 	c.Flags().StringVar(&f.try, "try", "", "show the formula's results on this device's latest readings, and save nothing")
 	c.Flags().Var(&f.since, "since", "also compute the past, from a time, a date, or how long ago, such as 30d")
@@ -173,7 +175,7 @@ func typeChannel(e *env) *cobra.Command {
 }
 
 func (e *env) saveDisplay(ctx context.Context, r *remote, c *cobra.Command, typ string, display client.ChannelDisplay, f displayFlags) error {
-	change := client.ChannelDisplays{Channels: []client.ChannelDisplay{display}, Past: f.past, ChangedAt: f.changedAt.Time}
+	change := client.ChannelDisplays{Channels: []client.ChannelDisplay{display}, Past: f.past, ChangedAt: f.changedAt.Time, TakeOver: f.takeOver}
 	saved, err := r.api().PutChannelDisplays(ctx, r.org, typ, change)
 	if err == nil && c.Flags().Changed("since") {
 		return e.backfill(ctx, r, typ, client.NewBackfill{Channel: display.Channel, Since: f.since.Time, Replace: f.replace}, f.yes)
@@ -217,6 +219,9 @@ func meaningText(d client.ChannelDisplay) string {
 	text := meaningForm(d.Meaning).String()
 	if d.Formula != nil {
 		text += "; formula " + strings.ReplaceAll(*d.Formula, "\n", " ")
+	}
+	if len(d.FormulaUnits) > 0 {
+		text += ", with " + formula.DescribeUnits(d.FormulaUnits)
 	}
 	if d.MaxAge != "" {
 		text += "; max age " + d.MaxAge

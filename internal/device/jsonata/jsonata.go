@@ -37,6 +37,10 @@ type Expression struct {
 	size   int
 	exact  bool
 	inputs []Input // of a formula
+
+	// See Factors.
+	factors    []float64
+	multiplies bool
 }
 
 // bytesPerByte is about the most memory that one byte of an expression compiles to.
@@ -81,7 +85,7 @@ func compile(text string, p *parser, variables []string) (_ *Expression, err err
 		panic(t.unexpected())
 	}
 	size := len(text)*bytesPerByte + p.compiled*regexcost.BytesPerPart
-	return &Expression{root, p.resolve(variables), size, p.exact, p.inputs}, nil
+	return &Expression{root: root, paths: p.resolve(variables), size: size, exact: p.exact, inputs: p.inputs}, nil
 }
 
 // Eval returns what the expression yields, and takes what that costs from b. Values are

@@ -47,8 +47,6 @@ type Use struct {
 	Target string
 	// Type is the device type within which a channel or a command is used; "": any.
 	Type string
-	// Values is NumberValues or TextValues if only those values of a channel are of use.
-	Values string
 	// Dashboard stands in for Dependent: whatever depends on the dashboard with this id depends on Target.
 	Dashboard string
 }
@@ -66,8 +64,6 @@ type Removal struct {
 	Names []string
 	Type  string // of a channel or a command
 	Label string // for people, as in: group "north"
-	// Values is set if a channel stays, and loses only its NumberValues or its TextValues.
-	Values string
 	// WithContacts says that the contacts which depend on it are deleted too. Their own dependents then count in their place.
 	WithContacts bool
 }
@@ -88,7 +84,6 @@ func (all References) Dependents(ctx context.Context, tx *store.Tx, r Removal) (
 		switch {
 		case !slices.Contains(r.Names, use.Target):
 		case r.Type != "" && use.Type != "" && r.Type != use.Type:
-		case r.Values != "" && r.Values != use.Values:
 		case use.Dashboard != "":
 			shown.Names = append(shown.Names, use.Dashboard)
 		case r.WithContacts && use.Noun == ToContact:

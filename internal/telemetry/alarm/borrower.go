@@ -138,7 +138,7 @@ func (b *borrower) judge(ctx context.Context, readings []tsdb.Reading, only func
 			if !found && r.members != nil && !r.members.Has(source) {
 				continue
 			}
-			if found && (held.Watch == nil || !b.mayIgnoreTexts(r, series) && held.Watch.absorb(&r.Rule, series)) {
+			if found && (held.Watch == nil || !b.mayIgnoreTexts(r, series) && held.Watch.absorb(r.on(source), series)) {
 				continue
 			}
 			if kept == nil {

@@ -1,6 +1,7 @@
 package alarm
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -55,6 +56,7 @@ func (s *Service) Details(ctx context.Context, a iam.Actor, org auth.OrgID, alar
 	for i := range all {
 		d := &all[i]
 		rule, exists := byName[d.Rule]
+		rule = *rule.on(d.Source)
 		// A rule that has changed since no longer describes why the alarm was raised. A change of Equals does not show in the summary.
 		if !exists || rule.PublicCondition() != d.Condition || d.State == Cleared && rule.Equals != "" {
 			continue
@@ -81,7 +83,7 @@ func (d *Detail) complete(ctx context.Context, reader *history.Reader, rule Rule
 	if name, ok := display.States[rule.Equals]; ok {
 		state = name
 	}
-	d.Condition = rule.describeAs(display.Label, "is "+state, withUnit(display.Unit))
+	d.Condition = rule.describeAs(display.Label, "is "+state, withUnit(cmp.Or(display.Unit, rule.Unit)))
 	if rule.Equals == "" && rule.Silent == 0 {
 		d.unit = display.Unit
 	}

@@ -43,10 +43,11 @@ func labelNotice(n *alert.AlarmNotice, r *Rule, display *history.Display) {
 	if display == nil {
 		return
 	}
+	r = r.on(n.Device)
 	n.Label, n.Unit = display.Label, display.Unit
 	n.StateName = display.States[cmp.Or(n.Text, string(n.Value))]
 	if n.Condition == r.PublicCondition() { // otherwise the rule has changed since the alarm was raised
-		n.LabelledCondition = r.describeAs(cmp.Or(display.Label, r.Channel), "matching the rule", withUnit(display.Unit))
+		n.LabelledCondition = r.describeAs(cmp.Or(display.Label, r.Channel), "matching the rule", withUnit(cmp.Or(display.Unit, r.Unit)))
 	}
 }
 
@@ -84,7 +85,7 @@ func (all Labels) Of(r Rule) (label, unit string) {
 // Condition is Rule.Condition with the label and the unit, as in "Temperature above 8 °C".
 func (all Labels) Condition(r Rule) string {
 	label, unit := all.Of(r)
-	return r.describeAs(label, "equals "+safetext.Quote(r.Equals), withUnit(unit))
+	return r.describeAs(label, "equals "+safetext.Quote(r.Equals), withUnit(cmp.Or(r.Unit, unit)))
 }
 
 func withUnit(unit string) func(float64) string {

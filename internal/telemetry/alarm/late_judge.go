@@ -96,8 +96,16 @@ func (s *Service) readLateCase(ctx context.Context, r *running, source string, t
 	for _, p := range periods {
 		c.first, c.arrived = min(c.first, p.first), max(c.arrived, p.arrived)
 	}
+	changes, err := s.History.TypeUnitChanges(ctx, r.board.org, r.Channel)
+	if err != nil {
+		return c, err
+	}
+	if slices.ContainsFunc(changes, func(x history.UnitChange) bool { return x.IsConverting() && x.Covers(source) }) {
+		c.postpone(0, through+history.LatePause.Milliseconds())
+		return c, nil
+	}
 	_, err = s.History.Store.Read(ctx, r.board.org, tsdb.Name{Source: source, Channel: r.Channel}, func(v tsdb.View) (err error) {
-		c.excursions, err = findExcursions(v, &r.Rule, periods)
+		c.excursions, err = findExcursions(v, r.on(source), periods)
 		return err
 	})
 	if err != nil {
@@ -149,7 +157,7 @@ func (s *Service) decideCase(ctx context.Context, r *running, c *lateCase, throu
 	}
 	w, _ := r.watches.get(c.source)
 	held := w.timeline.held
-	endsWithViolation := len(held) > 0 && r.mayViolate(held[len(held)-1]) // the upload may go on, or be from a clock that was set back
+	endsWithViolation := len(held) > 0 && r.on(c.source).mayViolate(held[len(held)-1]) // the upload may go on, or be from a clock that was set back
 	doubtUntil := c.arrived + missingEndWait.Milliseconds()
 	standsAlready := false
 	for i := range c.excursions {

@@ -11,7 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/storage/store"
 )
 
-// LimitRules returns the rules with Above or Below that apply to a device.
+// LimitRules returns the rules with Above or Below that apply to a device, in its units.
 func (s *Service) LimitRules(ctx context.Context, a iam.Actor, org auth.OrgID, device records.DeviceName) (limits []Rule, err error) {
 	ctx, reach, err := s.Devices.Reach(ctx, a, org, rbac.AlertRead, rbac.SomeDevices)
 	if err != nil {
@@ -37,7 +37,7 @@ func (s *Service) LimitRules(ctx context.Context, a iam.Actor, org auth.OrgID, d
 				}
 			}
 			if r.selects(source, members) {
-				limits = append(limits, r)
+				limits = append(limits, *r.on(source))
 			}
 		}
 		return nil

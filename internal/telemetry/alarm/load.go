@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -70,11 +71,13 @@ type loader struct {
 	latest   map[tsdb.Name]latest // a cache, for rules on the same channel
 	changes  []change
 
+	unitChanges map[string]history.UnitChanges // by channel
+
 	justImported bool // the sources under review have got their channels just now
 }
 
 func (s *Service) newLoader(b *board) *loader {
-	l := &loader{s: s, b: b, now: s.now().UnixMilli(), latest: map[tsdb.Name]latest{}}
+	l := &loader{s: s, b: b, now: s.now().UnixMilli(), latest: map[tsdb.Name]latest{}, unitChanges: map[string]history.UnitChanges{}}
 	l.inFlight = map[tsdb.Name][]tsdb.Reading{}
 	for series := range b.watched(b.inFlight) {
 		l.inFlight[series[0].Name] = slices.Clone(series)
@@ -179,6 +182,11 @@ func (l *loader) review(ctx context.Context, r *running, sources []string, judge
 	if err != nil {
 		return err
 	}
+	if judge && len(unwatched) > 0 {
+		if err := l.readUnitChanges(ctx, r.Channel); err != nil {
+			return err
+		}
+	}
 	if judge && l.s.RemoteHistory {
 		covered := slices.DeleteFunc(slices.Clone(unwatched), func(source string) bool { return !covers(source) })
 		if err := l.prefetch(ctx, r.Channel, covered); err != nil {
@@ -217,6 +225,15 @@ func (l *loader) review(ctx context.Context, r *running, sources []string, judge
 	return nil
 }
 
+// readUnitChanges finds out which latest readings are in an earlier unit, and must not be judged. It must precede reading them,
+// because a change is deleted once its readings are converted.
+func (l *loader) readUnitChanges(ctx context.Context, channel string) (err error) {
+	if _, known := l.unitChanges[channel]; !known {
+		l.unitChanges[channel], err = l.s.History.TypeUnitChanges(ctx, l.b.org, channel)
+	}
+	return err
+}
+
 // restore has a new watch judge the current value, and continues the delay that began at since, if any.
 func (l *loader) restore(ctx context.Context, r *running, source string, w *watch, since int64) error {
 	name := tsdb.Name{Source: source, Channel: r.Channel}
@@ -224,6 +241,8 @@ func (l *loader) restore(ctx context.Context, r *running, source string, w *watc
 	if err != nil {
 		return err
 	}
+	_, hasEarlierUnit := l.unitChanges[r.Channel].After(source, last.Time)
+	last.current = last.current && !(hasEarlierUnit && r.hasNumbers())
 	switch inFlight := l.inFlight[name]; {
 	case inFlight != nil && !last.is(inFlight[len(inFlight)-1]):
 		w.timeline = last.timeline()
@@ -267,7 +286,7 @@ func (l *loader) judgeLatest(r *running, w *watch, last latest) {
 			all = append(all, w.set(false))
 		}
 	case last.current:
-		all = w.observe(&r.Rule, []tsdb.Reading{last.Reading}, &l.b.coverage)
+		all = w.observe(r.on(last.Source), []tsdb.Reading{last.Reading}, &l.b.coverage)
 	default:
 		w.heard = max(w.heard, last.Arrived)
 		w.timeline = last.timeline()

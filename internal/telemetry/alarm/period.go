@@ -116,11 +116,12 @@ func (set LimitSet) Range(source, channel string) (lowest, highest float64) {
 		if !set.within.Has(source) || !x.rule.selects(source, x.members) {
 			continue
 		}
-		if x.rule.Below != nil {
-			lowest = max(lowest, *x.rule.Below)
+		rule := x.rule.on(source)
+		if rule.Below != nil {
+			lowest = max(lowest, *rule.Below)
 		}
-		if x.rule.Above != nil {
-			highest = min(highest, *x.rule.Above)
+		if rule.Above != nil {
+			highest = min(highest, *rule.Above)
 		}
 	}
 	return lowest, highest

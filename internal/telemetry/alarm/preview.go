@@ -52,7 +52,7 @@ func (s *Service) Preview(ctx context.Context, a iam.Actor, org auth.OrgID, r Ru
 	for _, c := range channels[:min(len(channels), maxPreviewSources)] {
 		var x replay
 		err := c.Read(ctx, func(v tsdb.View) error {
-			x = replay{rule: &r}
+			x = replay{rule: r.on(c.Source)}
 			return x.run(v, now, &budget)
 		})
 		p.add(x)

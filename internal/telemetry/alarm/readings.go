@@ -41,6 +41,7 @@ func (s *Service) fillReadings(ctx context.Context, x *alert.Readings, org auth.
 	if err != nil {
 		return err
 	}
+	rule = *rule.on(raised.Device)
 	x.Hours = rule.Hours
 	unchanged := rule.PublicCondition() == raised.Condition
 	if !unchanged && !strings.HasPrefix(raised.Condition, rule.Channel+" ") {
@@ -52,7 +53,7 @@ func (s *Service) fillReadings(ctx context.Context, x *alert.Readings, org auth.
 	}
 	x.Label, x.Silent = cmp.Or(display.Label, rule.Channel), rule.Silent != 0
 	if unchanged {
-		x.Condition = rule.describeAs(x.Label, "matching the rule", withUnit(display.Unit))
+		x.Condition = rule.describeAs(x.Label, "matching the rule", withUnit(cmp.Or(display.Unit, rule.Unit)))
 	}
 	if unchanged && rule.Equals != "" && !rule.version().After(raised.Raised) {
 		x.Matching = rule.describeAs(x.Label, "is "+cmp.Or(display.States[rule.Equals], safetext.Quote(rule.Equals)), number)

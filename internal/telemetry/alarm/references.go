@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
-	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -30,18 +29,17 @@ func ruleReference(field, to string, targets func(Rule) []string) resource.Refer
 			return nil, err
 		}
 		for _, r := range rules {
-			dependent := resource.Dependent{Noun: "alarm rule", Name: r.Name, Section: "alarm_rules", Read: "alert:read", Sends: true}
-			typ := r.Type
-			if ofDevice, _, isDevice := strings.Cut(r.Source, ":"); isDevice {
-				typ = ofDevice
-			}
 			for _, target := range targets(r) {
-				all = append(all, resource.Use{Dependent: dependent, Target: target, Type: typ, Values: r.neededValues()})
+				all = append(all, resource.Use{Dependent: r.dependent(), Target: target, Type: r.onlyType()})
 			}
 		}
 		return all, nil
 	}
 	return resource.Reference{Column: "alarm_rule.definition", Field: field, To: to, Uses: uses, Harmless: "a rule grants no access"}
+}
+
+func (r *Rule) dependent() resource.Dependent {
+	return resource.Dependent{Noun: "alarm rule", Name: r.Name, Section: "alarm_rules", Read: "alert:read", Sends: true}
 }
 
 // neededValues returns the sort of values without which the rule misses its condition, or "" if any will do.

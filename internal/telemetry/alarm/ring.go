@@ -272,7 +272,7 @@ func (x *router) newAlarm(ctx context.Context, c change, grouped bool) (Alarm, a
 	if grouped {
 		a.ID = strconv.FormatInt(c.at, 36) + a.ID[:4] // in order, so that a batch writes to few pages of the index
 	}
-	n := a.notice(r.Channel, x.condition, c.reading)
+	n := a.notice(r.Channel, x.conditionOn(c.source), c.reading)
 	labelNotice(&n, &r.Rule, c.display)
 	a.Summary = n.Summary()
 	if grouped {
@@ -280,6 +280,14 @@ func (x *router) newAlarm(ctx context.Context, c change, grouped bool) (Alarm, a
 	}
 	r.recent[c.source] = x.at
 	return a, n, x.Alerts.AlarmRaised(ctx, x.tx, a.org, r.Severity, n) // which puts it on the audit record
+}
+
+// conditionOn returns the rule's condition in the unit of a source's readings.
+func (x *router) conditionOn(source string) string {
+	if x.rule.ByType == nil {
+		return x.condition
+	}
+	return x.rule.on(source).PublicCondition()
 }
 
 // stamp returns the time in microseconds, later than any before, so that the alarms of one

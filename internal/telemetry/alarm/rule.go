@@ -1,6 +1,7 @@
 package alarm
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/access"
 	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -34,6 +36,7 @@ type Rule struct {
 	Silent     time.Duration  `json:"silent,omitempty"` // without a reading
 	For        time.Duration  `json:"for,omitempty"`    // the condition must hold this long
 	Hysteresis float64        `json:"hysteresis,omitempty"`
+	Unit       string         `json:"unit,omitempty"` // of its numbers; empty: the channel's
 	Severity   alert.Severity `json:"severity"`
 	Created    time.Time      `json:"created"`
 	Changed    time.Time      `json:"changed,omitzero"`
@@ -44,6 +47,10 @@ type Rule struct {
 	DevicesChosen time.Time `json:"devices_chosen,omitzero"`
 	// Reused has those of their ids that other devices have got since. The rule leaves these out. It is set when the rule is read.
 	Reused []string `json:"-"`
+	// ByType has the rule in the unit of each type that states one, and under "" for the others. It is set when a rule with a Unit is read.
+	ByType map[string]*Rule `json:"-" cbor:"by_type,omitempty"`
+	// ChannelUnit is the unit that the rule's types state for its channel, if they agree. It is set when the rule is read.
+	ChannelUnit string `json:"-"`
 	// Retired says that the history of Source was deleted, so its silence counts only after a new reading.
 	Retired bool `json:"retired,omitempty"`
 	// Warning says why the rule cannot raise an alarm as things are.
@@ -110,6 +117,7 @@ func (r Rule) check() error {
 		"the type or group must be one line of at most 200 characters")
 	refuse(len(r.Equals) > reading.MaxText || !safetext.IsLine(r.Equals, reading.MaxText),
 		fmt.Sprintf("equals must be one line of at most %d bytes, as the texts in the history are", reading.MaxText))
+	refuse(!safetext.IsLine(r.Unit, history.MaxUnit), fmt.Sprintf("the unit must be one line of at most %d characters", history.MaxUnit))
 	refuse(r.Equals != "" && r.Hysteresis != 0, "equals takes no hysteresis")
 	if r.Above != nil && r.Below != nil {
 		refuse(*r.Below > *r.Above, "below must be less than above: the alarm is raised outside the range between them")
@@ -133,14 +141,17 @@ func FormatDuration(d time.Duration) string {
 	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
 }
 
-// Condition describes the rule, as in "celsius above 30 for 10s".
-func (r Rule) Condition() string { return r.describe("equals " + safetext.Quote(r.Equals)) }
+// Condition describes the rule, as in "celsius above 30 for 10s" or "power above 5 kW".
+func (r Rule) Condition() string {
+	equals := strings.TrimSpace("equals " + safetext.Quote(r.Equals) + " " + r.Unit)
+	return r.describeAs(r.Channel, equals, withUnit(cmp.Or(r.Unit, r.ChannelUnit)))
+}
 
 // PublicCondition is Condition without the text that the rule looks for. Alarms show it
 // also to those who may not see readings.
-func (r Rule) PublicCondition() string { return r.describe("matching the rule") }
-
-func (r Rule) describe(equals string) string { return r.describeAs(r.Channel, equals, number) }
+func (r Rule) PublicCondition() string {
+	return r.describeAs(r.Channel, "matching the rule", withUnit(r.Unit))
+}
 
 // describeAs describes the rule with a name for its channel, and a format for its limits.
 func (r Rule) describeAs(channel, equals string, number func(float64) string) string {

@@ -71,8 +71,12 @@ func readRules(ctx context.Context, from store.Viewer, org auth.OrgID) (all []Ru
 		if err != nil {
 			return err
 		}
+		units := map[string]history.TypeUnits{}
 		for i := range all {
 			if err := all[i].readReused(ctx, tx, org); err != nil {
+				return err
+			}
+			if err := all[i].readUnits(ctx, tx, org, units); err != nil {
 				return err
 			}
 		}
@@ -114,15 +118,23 @@ func (s *Service) mayDefine(ctx context.Context, a iam.Actor, org auth.OrgID) (*
 	return reader, reader.All()
 }
 
-// prepare completes and checks a rule. A device, type or group that old names too need not exist any more.
-func (s *Service) prepare(ctx context.Context, a iam.Actor, reader *history.Reader, r *Rule, old Rule) (err error) {
-	r.Severity, r.Equals = cmp.Or(r.Severity, alert.Medium), strings.TrimSpace(r.Equals)
+// prepare completes and checks a rule.
+func (s *Service) prepare(ctx context.Context, a iam.Actor, reader *history.Reader, r *Rule, old Rule) error {
+	r.Severity, r.Equals, r.Unit = cmp.Or(r.Severity, alert.Medium), strings.TrimSpace(r.Equals), strings.TrimSpace(r.Unit)
 	if err := r.check(); err != nil {
 		return err
 	}
 	if err := s.checkContacts(ctx, reader.Org(), r.Policy, old.Policy); err != nil {
 		return err
 	}
+	if err := s.prepareScope(ctx, a, reader, r, old); err != nil {
+		return err
+	}
+	return s.prepareUnit(ctx, reader.Org(), r, old)
+}
+
+// prepareScope checks the devices of a rule. A device, type or group that old names too need not exist any more.
+func (s *Service) prepareScope(ctx context.Context, a iam.Actor, reader *history.Reader, r *Rule, old Rule) (err error) {
 	if r.Where != "" && r.Where != old.Where {
 		if _, err := selector.ParseStanding(r.Where); err != nil {
 			return err

@@ -10,7 +10,6 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/require"
-	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -332,19 +331,18 @@ func TestKindThatStopsARuleIsWarnedOf(t *testing.T) {
 		want    string
 	}{
 		{"celsius", reading.KindNumber, ""},
-		{"celsius", reading.KindText, `the alarm rule "Hot" depends on the removed numbers of "celsius", which now records only texts`},
-		{"celsius", reading.KindText, ""},
+		{"celsius", reading.KindText, `"celsius" would record only texts, which stops alarm rule "Hot";`},
 		{"door", reading.KindText, ""},
-		{"door", reading.KindCounter, `the alarm rule "Open" depends on the removed texts of "door"`},
-		{"probes", reading.KindText, `the alarm rule "Item" depends`},
+		{"door", reading.KindCounter, `"door" would record only numbers, which stops alarm rule "Open";`},
+		{"probes", reading.KindText, `stops alarm rule "Item"`},
 	} {
-		ctx, warnings := warning.Collect(t.Context())
 		change := map[string]history.Display{c.channel: {Meaning: &reading.Meaning{Kind: c.kind}}}
-		require.OK(t, w.History.SetTypeDisplays(ctx, w.admin, w.org, "fridge", change))
-		if got := warnings.String(); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+		if got := refusal(w.History.SetTypeDisplays(t.Context(), w.admin, w.org, "fridge", change)); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%s as %s: %q, want %q", c.channel, c.kind, got, c.want)
 		}
 	}
+	require.OK(t, w.Delete(t.Context(), w.admin, w.org, "Hot"))
+	require.OK(t, w.describe("fridge", history.Display{Meaning: &reading.Meaning{Kind: reading.KindText}}, history.PastUnstated))
 	if got := w.create(Rule{Name: "Cold", Below: new(0.0)}).Warning; !strings.Contains(got, "holds text") {
 		t.Errorf("before the first text arrives, a rule has the warning %q", got)
 	}

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/keepmq/keepmq/internal/base/unit"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -91,7 +92,7 @@ func (s *Service) worstOf(ctx context.Context, r alert.TallyRequest, alarms []ta
 	defer cancel()
 	if rule, err := s.rule(ctx, r.Org, r.Rule); err == nil && (rule.Above != nil || rule.Below != nil) {
 		for i, a := range alarms {
-			alarms[i].excess = s.excessOf(ctx, r, rule, a.source)
+			alarms[i].excess = s.excessOf(ctx, r, *rule.on(a.source), rule.Unit, a.source)
 		}
 		slices.SortStableFunc(alarms, func(a, b tallied) int { return cmp.Compare(b.excess, a.excess) })
 	}
@@ -101,7 +102,8 @@ func (s *Service) worstOf(ctx context.Context, r alert.TallyRequest, alarms []ta
 	return ids
 }
 
-func (s *Service) excessOf(ctx context.Context, r alert.TallyRequest, rule Rule, source string) float64 {
+// excessOf returns how far a source is beyond the limits of a rule in its own unit. The result is in the unit in.
+func (s *Service) excessOf(ctx context.Context, r alert.TallyRequest, rule Rule, in, source string) float64 {
 	excess := math.Inf(-1)
 	if ctx.Err() != nil {
 		return excess
@@ -122,5 +124,6 @@ func (s *Service) excessOf(ctx context.Context, r alert.TallyRequest, rule Rule,
 	if err != nil {
 		return math.Inf(-1)
 	}
-	return excess
+	c, _ := unit.Between(rule.Unit, in)
+	return c.Difference(excess)
 }

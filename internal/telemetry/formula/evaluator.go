@@ -209,7 +209,7 @@ func (e *Evaluator) evaluate() (Sample, *Gap) {
 	}
 	s := Sample{Time: e.at.Time, Nanos: e.at.Nanos, Exists: true}
 	fits := true
-	switch v := v.(type) {
+	switch v := converted(v, e.formula.toChannel).(type) {
 	case float64:
 		s.Number = withoutNoise(v)
 	case json.Number:
@@ -252,7 +252,7 @@ func (e *Evaluator) Input(i int) (any, error) {
 	}
 	s := e.now[in.index]
 	if in.Access == jsonata.Current && s.Exists {
-		return valueOf(s), nil
+		return converted(valueOf(s), in.conversion), nil
 	}
 	if in.Access == jsonata.Current && s.FailedAt != 0 {
 		return e.lacking(in, BadInput)
@@ -272,7 +272,7 @@ func (e *Evaluator) Input(i int) (any, error) {
 	case e.isStale(in, s, span):
 		return e.lacking(in, Stale)
 	case in.Access != jsonata.Since:
-		return valueOf(s), nil
+		return converted(valueOf(s), in.conversion), nil
 	case e.formula.accumulates && in.index != e.formula.output && !e.has(in.index):
 		return 0.0, nil // that time is counted when the channel's next reading comes
 	case in.Divisor && e.has(in.index) && e.isQueued(in, s):

@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/unit"
 	"github.com/keepmq/keepmq/internal/device/jsonata"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/rhythm"
@@ -49,6 +50,9 @@ type compiled struct {
 	statesAge   bool
 	accumulates bool  // it reads its own earlier value
 	amounts     []int // the slots that a running total of several channels counts once each; see countOnce
+
+	units     map[string]string // see Program.Units
+	toChannel unit.Conversion   // of its result
 }
 
 type input struct {
@@ -60,8 +64,9 @@ type input struct {
 	stated   rhythm.Statement
 	// spreadsPresent says that it is the $since of a channel whose present value the formula reads, other than for a difference.
 	spreadsPresent bool
-	mayFail        bool // it has missing values
-	bridges        bool // it is the start of a difference, which also holds across a bad reading
+	mayFail        bool            // it has missing values
+	bridges        bool            // it is the start of a difference, which also holds across a bad reading
+	conversion     unit.Conversion // to the unit in which the formula reads it
 }
 
 // Compile checks and compiles the formulas among a type's meanings. It returns nil if there are none.
@@ -177,6 +182,7 @@ func (p *Program) compile(meanings reading.Meanings, name string) (*compiled, er
 	slices.Sort(f.triggers)
 	f.triggers = slices.Compact(f.triggers)
 	f.findAmounts()
+	p.setUnits(f, meanings)
 	for i := range f.inputs {
 		if in := &f.inputs[i]; f.accumulates && in.bridges && in.adapts && in.Access == jsonata.Previous {
 			in.adapts, in.maxAge = false, math.MaxInt64-1 // a counter knows what it has counted during a silence

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/unit"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -25,7 +26,7 @@ type ChannelUnits struct {
 
 // UnitsOf returns the units of a channel, without any device yet.
 func (r *Reader) UnitsOf(ctx context.Context, channel string) (*ChannelUnits, error) {
-	u := &ChannelUnits{r: r, channel: channel, inName: unitInName(channel), ofType: map[string]Display{}}
+	u := &ChannelUnits{r: r, channel: channel, inName: unit.InName(channel), ofType: map[string]Display{}}
 	const q = `SELECT EXISTS (SELECT 1 FROM channel_unit WHERE org = $1)`
 	named, err := store.Value[bool](store.ForOrg(ctx, string(r.org)), r.s.DB, q, r.org)
 	if named {

@@ -297,7 +297,7 @@ func TestDevicesChangedTheirUnitEarlier(t *testing.T) {
 	changed, after := quarterHours(3, 0.5)
 	h.load(KeepStored, before)
 	h.load(KeepStored, after)
-	stated := PastStatement{PastConvert, time.UnixMilli(changed)}
+	stated := PastStatement{Past: PastConvert, ChangedAt: time.UnixMilli(changed)}
 	require.OK(t, h.SetTypeDisplaysWithPast(t.Context(), h.root, recordedOrg, "meter", map[string]Display{"n": {Unit: "kWh"}}, stated))
 	_, want := quarterHours(5, 0.5)
 	maps.Copy(want, after)

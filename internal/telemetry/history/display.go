@@ -9,6 +9,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/base/unit"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -75,8 +76,23 @@ func (d Display) Check() error {
 			return errs.E(errs.Invalid, "max_age goes with a formula, and must be a time from 0s to 366d, such as 5s")
 		}
 	}
+	if err := checkFormulaUnits(d.Formula); err != nil {
+		return err
+	}
 	if d.Meaning != nil {
 		return d.Meaning.Check()
+	}
+	return nil
+}
+
+func checkFormulaUnits(f *reading.Formula) error {
+	if f == nil {
+		return nil
+	}
+	for channel, name := range f.Units {
+		if !unit.IsKnown(name) || !safetext.IsLine(channel, reading.MaxName) || len(f.Units) > tsdb.MaxPerSource {
+			return errs.E(errs.Invalid, "formula_units must give channels of the formula a unit that converts, such as W")
+		}
 	}
 	return nil
 }
@@ -142,21 +158,6 @@ func groupDigits(number string) string {
 		number = number[:at] + "," + number[at:]
 	}
 	return number
-}
-
-// unitsInNames are the units that can be inferred from the last word of a channel's name.
-var unitsInNames = map[string]string{
-	"celsius": "°C", "fahrenheit": "°F", "percent": "%", "bytes": "B", "watts": "W", "volts": "V",
-	"kwh": "kWh", "kw": "kW", "hpa": "hPa", "ppm": "ppm", "dbm": "dBm",
-}
-
-// unitInName returns the unit that a channel's name implies, as in "motor.celsius", or "".
-func unitInName(channel string) string {
-	if strings.HasSuffix(channel, "bytes_per_second") {
-		return "B/s"
-	}
-	lastWord := channel[strings.LastIndexAny(channel, "._/ ")+1:]
-	return unitsInNames[strings.ToLower(lastWord)]
 }
 
 // ParseDecimals reads a precision as people type it. An empty text is the default.

@@ -12,6 +12,8 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/base/unit"
+	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -72,10 +74,14 @@ func (s *Service) SetTypeDisplaysWithPast(
 	if err != nil {
 		return err
 	}
+	if err := s.checkTakeOver(ctx, org, typ, displays, stated); err != nil {
+		return err
+	}
 	var changes UnitChanges
+	var warnings []string
 	var before, after map[string]Display
 	var formulas []string // the channels whose formula has changed
-	err = s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) (err error) {
+	write := func(tx *store.Tx) (err error) {
 		if before, after, err = writeDisplays(ctx, tx, org, typ, displays); err != nil {
 			return err
 		}
@@ -86,7 +92,15 @@ func (s *Service) SetTypeDisplaysWithPast(
 		if text := meaningChanges(channels, before, after); text != "" {
 			detail["meanings"] = safetext.Ellipsis(text, 2000)
 		}
-		if changes, err = noteUnitChanges(ctx, tx, org, typ, before, after, recorded, stated); err != nil {
+		x := &Redefinition{Org: org, Type: typ, Actor: a, before: before, after: after, recorded: recorded, past: past, importing: resource.IsImporting(ctx)}
+		var pinned []string
+		if pinned, warnings, err = s.redefine(ctx, tx, x, allowed); err != nil {
+			return err
+		}
+		if len(pinned) > 0 {
+			detail["formula_units"] = safetext.Ellipsis(strings.Join(pinned, "; "), 2000)
+		}
+		if changes, err = noteUnitChanges(ctx, tx, x, stated); err != nil {
 			return err
 		}
 		if !stated.ChangedAt.IsZero() {
@@ -94,9 +108,6 @@ func (s *Service) SetTypeDisplaysWithPast(
 		}
 		if text := changes.describe(past); text != "" {
 			detail["past"] = safetext.Ellipsis(text, 2000)
-		}
-		if err := s.warnOfLostValues(ctx, tx, a, org, typ, before, after); err != nil {
-			return err
 		}
 		var texts []string
 		for _, channel := range formulas {
@@ -117,8 +128,16 @@ func (s *Service) SetTypeDisplaysWithPast(
 			detail["formulas"] = safetext.Ellipsis(strings.Join(texts, "; "), 2000)
 		}
 		return a.Record(ctx, tx, org, "type.channels", typ, detail)
-	})
-	s.meanings.Delete(org)
+	}
+	commit := func() error {
+		defer s.meanings.Delete(org)
+		return s.DB.Update(store.ForOrg(ctx, string(org)), write)
+	}
+	if len(recorded) > 0 && !store.IsDryRun(ctx) {
+		err = s.commitAndConvert(iam.ForOrg(ctx, org), org, commit)
+	} else {
+		err = commit()
+	}
 	for _, channel := range formulas {
 		if err == nil && after[channel].Formula == nil && !store.IsDryRun(ctx) {
 			s.awaitRecorded(ctx, org) // a batch may still have its values
@@ -126,13 +145,17 @@ func (s *Service) SetTypeDisplaysWithPast(
 		}
 	}
 	if err == nil {
-		defer s.warnOfReaders(ctx, org, before, after, formulas)
+		for _, text := range warnings {
+			warning.From(ctx).Add(text)
+		}
+		warnOfKeptUnits(ctx, displays, after)
+		defer warnOfReaders(ctx, after, formulas)
 	}
 	if err == nil && len(formulas) > 0 {
-		s.warnOfFormulas(ctx, a, org, typ, before, after, formulas)
+		s.warnOfFormulas(ctx, a, org, typ, after, formulas)
 	}
 	if err == nil && !store.IsDryRun(ctx) {
-		s.finishUnitChanges(iam.ForOrg(ctx, org), org, changes)
+		s.reportUnitChanges(iam.ForOrg(ctx, org), org, changes)
 	}
 	return err
 }
@@ -148,29 +171,6 @@ func (d Display) OnlyValues() string {
 	return ""
 }
 
-// warnOfLostValues warns of the alarm rules that need numbers from a channel that now records only texts, or the reverse.
-func (s *Service) warnOfLostValues(ctx context.Context, tx *store.Tx, a iam.Actor, org auth.OrgID, typ string, before, after map[string]Display) error {
-	uses, err := s.Access.References().UsesOf(ctx, tx, org, resource.ToChannel)
-	if err != nil {
-		return err
-	}
-	warned := map[string]bool{}
-	for _, use := range uses { // their channels may be items of a list, which have no display of their own
-		only := displayOf(after, use.Target).OnlyValues()
-		changed := only != displayOf(before, use.Target).OnlyValues()
-		if only == "" || !changed || use.Values == "" || use.Values == only || warned[use.Target] {
-			continue
-		}
-		warned[use.Target] = true
-		removal := resource.Removal{Org: org, Kind: resource.ToChannel, Names: []string{use.Target}, Type: typ, Values: use.Values}
-		removal.Label = fmt.Sprintf("%s of %s, which now records only %s", use.Values, reading.QuoteChannel(use.Target), only)
-		if err := s.Access.WarnOfDependents(ctx, tx, a, removal); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // writeDisplays stores some displays of a type, and returns all as they were and as they are.
 func writeDisplays(
 	ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, some map[string]Display,
@@ -183,7 +183,7 @@ func writeDisplays(
 	}
 	for channel, d := range some {
 		d.Meaning = changedMeaning(before[channel].Meaning, d.Meaning)
-		d.Formula = changedFormula(before[channel].Formula, d.Formula)
+		d.Formula = changedFormula(before[channel].Formula, d.Formula, resource.IsApplying(ctx))
 		if err := writeDisplay(ctx, tx, org, typ, channel, d); err != nil {
 			return nil, nil, err
 		}
@@ -282,7 +282,7 @@ func (r *Reader) Displays(ctx context.Context, channels ...Channel) (map[tsdb.Na
 	all, err := r.declared(ctx, channels)
 	for name, d := range all {
 		d.Label = cmp.Or(d.Label, name.Channel)
-		d.Unit = cmp.Or(d.Unit, unitInName(name.Channel))
+		d.Unit = cmp.Or(d.Unit, unit.InName(name.Channel))
 		all[name] = d
 	}
 	return all, err

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/keepmq/keepmq/internal/base/unit"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -53,7 +54,7 @@ func TestDisplayLimits(t *testing.T) {
 
 func TestUnitInName(t *testing.T) {
 	for name, want := range map[string]string{"celsius": "°C", "motor.celsius": "°C", "load_percent": "%", "rx_bytes_per_second": "B/s", "percentile": ""} {
-		if got := unitInName(name); got != want {
+		if got := unit.InName(name); got != want {
 			t.Errorf("%s has the unit %q, want %q", name, got, want)
 		}
 	}

@@ -210,17 +210,12 @@ func TestAmbiguousFormulasAreWarnedOf(t *testing.T) {
 	h.settle()
 	h.define("step", "a * price")
 	for text, want := range map[string]string{
-		"a + b": "for kW, write b * 0.001", "a + b / 1000": "", "($previous(x) ?? 0) + a * price": "--reports on-change", "($previous(x) ?? 0) + a": "",
+		"a + b": "", "a + b / 1000": "", "($previous(x) ?? 0) + a * price": "--reports on-change", "($previous(x) ?? 0) + a": "",
 		"($previous(x) ?? 0) + step": "write the formula of",
 	} {
 		if got := h.define("x", text); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: the warning is %q", text, got)
 		}
-	}
-	ctx, warnings := warning.Collect(t.Context())
-	require.OK(t, h.SetTypeDisplays(ctx, h.root, recordedOrg, "meter", map[string]Display{"price": {Unit: "MW"}}))
-	if !strings.Contains(warnings.String(), "converts no units") {
-		t.Errorf("after a new unit, the warning is %q", warnings)
 	}
 }
 

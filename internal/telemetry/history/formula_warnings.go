@@ -5,17 +5,18 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/base/unit"
 	"github.com/keepmq/keepmq/internal/base/warning"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/formula"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
-	"github.com/keepmq/keepmq/internal/telemetry/readingfile"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -60,71 +61,45 @@ func sentInputs(displays map[string]Display, channel string) (sent []string) {
 	return sent
 }
 
-// warnOfReaders warns of the unchanged formulas whose inputs have a new unit or formula.
-func (s *Service) warnOfReaders(ctx context.Context, org auth.OrgID, before, after map[string]Display, changed []string) {
+// warnOfReaders warns of the unchanged formulas whose inputs have a new formula.
+func warnOfReaders(ctx context.Context, after map[string]Display, changed []string) {
 	meanings := meaningsOf(after)
 	for _, channel := range slices.Sorted(maps.Keys(after)) {
 		p, err := formula.CompileOne(meanings, channel)
 		if err != nil || slices.Contains(changed, channel) {
 			continue
 		}
-		inputs := p.Channels[1:]
-		if slices.ContainsFunc(inputs, func(input string) bool { return before[input].Unit != after[input].Unit }) {
-			(&Reader{s: s, org: org}).warnOfUnits(ctx, nil, after, channel)
-		}
-		if slices.ContainsFunc(inputs, func(input string) bool { return slices.Contains(changed, input) }) {
+		if slices.ContainsFunc(p.Channels[1:], func(input string) bool { return slices.Contains(changed, input) }) {
 			warnOfAmounts(ctx, after, []string{channel})
 		}
 	}
 }
 
-// scalesUnits finds a factor in a formula that may convert between units.
-var scalesUnits = regexp.MustCompile(`[*/] *(?:10{2,}|0\.00*1|1e-?\d+|60|3600)\b|\b(?:10{2,}|0\.00*1|1e-?\d+|60|3600) *\*`)
-
-// warnOfUnits warns the owner about a formula whose inputs measure one quantity in different units, by their type or on some devices.
-func (r *Reader) warnOfUnits(ctx context.Context, sources []string, displays map[string]Display, channel string) {
-	p, err := formula.CompileOne(meaningsOf(displays), channel)
+// warnOfNamedUnits warns about an input whose unit only its events name, and differs from that of another input.
+// A formula is compiled for a whole type, so it converts only the units that the type has.
+func (r *Reader) warnOfNamedUnits(ctx context.Context, sources []string, displays map[string]Display, channel string) {
+	meanings := meaningsOf(displays)
+	p, err := formula.CompileOne(meanings, channel)
 	if err != nil {
 		return
 	}
-	inputs, text := p.Channels[1:], displays[channel].Formula.Text
-	var channels []Channel
 	for _, source := range sources {
-		for _, input := range inputs {
-			channels = append(channels, Channel{tsdb.Name{Source: source, Channel: input}, r})
+		named, err := store.Read(iam.ForOrg(ctx, r.org), r.s.DB, func(tx *store.Tx) (map[string]string, error) { return readUnits(ctx, tx, r.org, source) })
+		if err != nil {
+			return // the change is made, and --try shows the same
 		}
-	}
-	shown, _ := r.Displays(ctx, channels...) // the type's units are known without it
-	for _, source := range append(sources, "") {
-		unitOf := func(input string) string {
-			return cmp.Or(displayOf(displays, input).Unit, shown[tsdb.Name{Source: source, Channel: input}].Unit, unitInName(input))
-		}
-		for i, a := range inputs {
-			for _, b := range inputs[i+1:] {
-				if cure := unitConversionAdvice(text, b, unitOf(b), unitOf(a)); cure != "" {
-					warning.From(ctx).Add(fmt.Sprintf("%s is in %s and %s in %s, and a formula converts no units; %s",
-						reading.QuoteChannel(a), unitOf(a), reading.QuoteChannel(b), unitOf(b), cure))
-					return
-				}
+		for _, input := range p.Channels[1:] {
+			own := named[input]
+			differs := func(other string) bool {
+				theirs := cmp.Or(formula.UnitOf(meanings, other), named[other])
+				return unit.Converts(own, theirs) && !unit.Same(own, theirs)
+			}
+			if formula.UnitOf(meanings, input) == "" && slices.ContainsFunc(p.Channels[1:], differs) {
+				warning.From(ctx).Add(fmt.Sprintf("only events say that %s is in %s; state that with keepmq type channel --unit, and the formula converts it",
+					reading.QuoteChannel(input), own))
 			}
 		}
 	}
-}
-
-// unitConversionAdvice says how to convert an input between two units in a formula. It returns "" if that is not needed or seems to be done already.
-func unitConversionAdvice(text, input, from, to string) string {
-	factor, related := readingfile.UnitFactor(from, to)
-	isPair := func(a, b string) bool { return readingfile.SameUnit(from, a) && readingfile.SameUnit(to, b) }
-	switch {
-	case related && factor != 1 && !scalesUnits.MatchString(text):
-		return fmt.Sprintf("for %s, write %s * %s", to, input, reading.FormatNumber(factor, 0))
-	case strings.Contains(text, "32"):
-	case isPair("°F", "°C"):
-		return fmt.Sprintf("for %s, write (%s - 32) / 1.8", to, input)
-	case isPair("°C", "°F"):
-		return fmt.Sprintf("for %s, write %s * 1.8 + 32", to, input)
-	}
-	return ""
 }
 
 // warnOfUncomputed says which computed channels lack the readings that an import has added.

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -18,6 +20,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/resource"
+	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/formula"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -62,6 +65,40 @@ func checkFormulas(before, after map[string]Display, channels []string, allowed 
 	return changed, nil
 }
 
+// checkTakeOver refuses a first formula for a channel that has readings from events, unless the owner has agreed.
+// Imported readings do not count, because a running total may go on from them.
+func (s *Service) checkTakeOver(ctx context.Context, org auth.OrgID, typ string, displays map[string]Display, stated PastStatement) error {
+	if stated.TakeOver || resource.IsImporting(ctx) {
+		return nil
+	}
+	ctx = iam.ForOrg(ctx, org)
+	before, err := store.Read(ctx, s.DB, func(tx *store.Tx) (map[string]Display, error) { return readDisplays(ctx, tx, org, typ) })
+	if err != nil {
+		return err
+	}
+	isSent := func(l tsdb.Latest) bool { return l.Arrived != 0 && UnitChange{Type: typ}.Covers(l.Source) }
+	for _, channel := range slices.Sorted(maps.Keys(displays)) {
+		if f := displays[channel].Formula; f == nil || f.Text == "" || before[channel].Formula != nil {
+			continue
+		}
+		s.awaitRecorded(ctx, org)
+		err := s.Store.Latest(ctx, org, channel, func(some []tsdb.Latest) error {
+			if slices.ContainsFunc(some, isSent) {
+				return errFound
+			}
+			return nil
+		})
+		if errors.Is(err, errFound) {
+			return errs.E(errs.Conflict, "channel %s has readings already, and with a formula, what devices send under that name is left out; "+
+				"choose another name, or agree with keepmq type channel --take-over", reading.QuoteChannel(channel))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // A typeSample holds data from some devices of a type.
 type typeSample struct {
 	channels []string
@@ -90,7 +127,7 @@ func (s *Service) sampleOf(ctx context.Context, org auth.OrgID, sources []string
 }
 
 // warnOfFormulas warns the caller about names that seem wrong, after some formulas have changed. The names may be right for future devices.
-func (s *Service) warnOfFormulas(ctx context.Context, a iam.Actor, org auth.OrgID, typ string, before, after map[string]Display, changed []string) {
+func (s *Service) warnOfFormulas(ctx context.Context, a iam.Actor, org auth.OrgID, typ string, after map[string]Display, changed []string) {
 	defer warnOfAmounts(ctx, after, changed)
 	reader, err := s.Reader(ctx, a, org)
 	if err != nil || reader.All() != nil || resource.IsImporting(ctx) {
@@ -120,12 +157,9 @@ func (s *Service) warnOfFormulas(ctx context.Context, a iam.Actor, org auth.OrgI
 	}
 	for _, channel := range changed {
 		quoted := reading.QuoteChannel(channel)
-		if before[channel].Formula == nil && slices.Contains(sample.channels, channel) {
-			warn(quoted + " has readings already; while it has a formula, what devices send under that name is left out")
-		}
 		if after[channel].Formula != nil {
 			sample.warnOfNames(ctx, after, channel)
-			reader.warnOfUnits(ctx, records.JoinNames(first.Devices), after, channel)
+			reader.warnOfNamedUnits(ctx, records.JoinNames(first.Devices), after, channel)
 		} else if p, _ := formula.Compile(meaningsOf(after)); p != nil && slices.Contains(p.Channels, channel) {
 			warn("another formula reads " + quoted + ", which is no longer computed")
 		}
@@ -235,7 +269,7 @@ func (s *Service) TryFormula(
 		return x, err
 	}
 	d := displays[channel]
-	d.Formula = &f
+	d.Formula = cmp.Or(changedFormula(d.Formula, &f, false), &f)
 	displays[channel] = d
 	if err := d.Check(); err != nil {
 		return x, err
@@ -253,7 +287,7 @@ func (s *Service) TryFormula(
 	}
 	sample.whose = "the device does not have"
 	sample.warnOfNames(ctx, displays, channel)
-	reader.warnOfUnits(ctx, []string{x.Device}, displays, channel)
+	reader.warnOfNamedUnits(ctx, []string{x.Device}, displays, channel)
 	warnOfAmounts(ctx, displays, []string{channel})
 	x.Inputs = slices.Clone(p.Channels[1:])
 	for _, path := range p.Metadata {

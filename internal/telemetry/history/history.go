@@ -72,6 +72,8 @@ type Service struct {
 	onReadings atomic.Pointer[func(auth.OrgID, []tsdb.Reading)]
 	onDigest   atomic.Pointer[func(auth.OrgID, *Digest)]
 
+	followers []func(context.Context, *store.Tx, *Redefinition) error
+
 	watcher  Watcher
 	tracked  sync.Map // auth.OrgID to its *recorder, while that stores readings
 	running  sync.Map // auth.OrgID to its *recorder, while that has intakes

@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"strings"
 	"sync/atomic"
 
@@ -98,15 +99,24 @@ func meaningsOf(displays map[string]Display) reading.Meanings {
 	return all
 }
 
-// changedFormula is changedMeaning for a formula.
-func changedFormula(before, change *reading.Formula) *reading.Formula {
+// changedFormula is changedMeaning for a formula. The units of a formula stay with its text, so a program that does not know them
+// keeps them, and one that sends them back with a new text resets them. Only a configuration file means them as they are written.
+func changedFormula(before, change *reading.Formula, fromFile bool) *reading.Formula {
 	switch {
 	case change == nil:
 		return before
 	case change.Text == "":
 		return nil
 	}
-	return &reading.Formula{Text: change.Text, MaxAge: change.MaxAge}
+	f := &reading.Formula{Text: change.Text, MaxAge: change.MaxAge}
+	switch {
+	case len(change.Units) == 0 && before != nil && before.Text == f.Text:
+		f.Units = before.Units
+	case len(change.Units) == 0:
+	case before == nil || before.Text == f.Text || fromFile || !maps.Equal(before.Units, change.Units):
+		f.Units = change.Units
+	}
+	return f
 }
 
 // changedMeaning returns the meaning to store. A program that knows only labels and units leaves it alone.

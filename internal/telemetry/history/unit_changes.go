@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/unit"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -46,14 +47,24 @@ func (c UnitChange) Covers(source string) bool {
 
 // Note says in a sentence for any reader what is wrong with the earlier readings.
 func (c UnitChange) Note(zone *time.Location) string {
-	return fmt.Sprintf("The unit changed on %s. Earlier readings are in %s, and are not converted.",
-		time.UnixMilli(c.At).In(zone).Format("2 Jan 2006 15:04 MST"), cmp.Or(c.Unit, "another unit"))
+	day := time.UnixMilli(c.At).In(zone).Format("2 Jan 2006 15:04 MST")
+	if c.isOfScale() {
+		return fmt.Sprintf("The scale changed on %s. Earlier readings are not converted.", day)
+	}
+	return fmt.Sprintf("The unit changed on %s. Earlier readings are in %s, and are not converted.", day, cmp.Or(c.Unit, "another unit"))
 }
+
+// isOfScale reports whether only the scale or the offset has changed.
+func (c UnitChange) isOfScale() bool { return c.Type != "" && SameUnit(c.Unit, c.NextUnit) }
 
 // advice tells the owner how to resolve the change.
 func (c UnitChange) advice() string {
-	text := fmt.Sprintf("the readings of %s before %s are in %s, and are marked so", reading.QuoteChannel(c.Channel),
-		time.UnixMilli(c.At).UTC().Format(time.RFC3339), cmp.Or(c.Unit, "another unit"))
+	state := "are in " + cmp.Or(c.Unit, "another unit")
+	if c.isOfScale() {
+		state = "have the earlier scale"
+	}
+	text := fmt.Sprintf("the readings of %s before %s %s, and are marked so", reading.QuoteChannel(c.Channel),
+		time.UnixMilli(c.At).UTC().Format(time.RFC3339), state)
 	switch {
 	case c.converting:
 		return text + " until they are converted, which is under way"
@@ -61,6 +72,9 @@ func (c UnitChange) advice() string {
 		return text
 	case c.Conversion.Factor != 0:
 		text += fmt.Sprintf("; keepmq type channel with --past convert multiplies them by %v", c.Conversion.Factor)
+		if c.Conversion.Offset != 0 {
+			text += fmt.Sprintf(" and adds %.6g", c.Conversion.Offset)
+		}
 		if c.Type != "" {
 			text += ", and with --changed-at only those before the devices really changed"
 		}
@@ -83,6 +97,11 @@ func (all UnitChanges) After(source string, at int64) (UnitChange, bool) {
 // UnitChanges returns the changes of a channel's unit, for all sources. Show only those of sources that the caller may read.
 func (r *Reader) UnitChanges(ctx context.Context, channel string) (UnitChanges, error) {
 	return readUnitChanges(iam.ForOrg(ctx, r.org), r.s.DB, r.org, `channel = $2`, channel)
+}
+
+// TypeUnitChanges returns the changes of a channel's unit that concern whole types. It checks no permission.
+func (s *Service) TypeUnitChanges(ctx context.Context, org auth.OrgID, channel string) (UnitChanges, error) {
+	return readUnitChanges(iam.ForOrg(ctx, org), s.DB, org, `channel = $2 AND type <> ''`, channel)
 }
 
 // AllUnitChanges returns the changes of all channels, to a caller who may read them all.
@@ -201,33 +220,54 @@ func (c UnitChange) delete(ctx context.Context, tx *store.Tx, org auth.OrgID) (f
 	return n > 0, err
 }
 
-// changeOfType returns how a new display changes the unit of what is recorded, and whether it does.
-//
-// If the scale changes by exactly the factor between the two units, the devices send the same values as before, and the past is converted
-// automatically. A new unit alone may also be the correction of a label, so only the owner can decide.
-func changeOfType(typ, channel string, before, after Display) (UnitChange, bool) {
-	c := UnitChange{Channel: channel, Type: typ, Unit: cmp.Or(before.Unit, unitInName(channel)), NextUnit: cmp.Or(after.Unit, unitInName(channel))}
-	if readingfile.SameUnit(c.Unit, c.NextUnit) {
-		return c, false
+// SameUnit reports whether two texts are spellings of one unit, as C and °C are.
+func SameUnit(a, b string) bool {
+	if unit.Converts(a, b) {
+		return unit.Same(a, b)
 	}
+	return readingfile.SameUnit(a, b)
+}
+
+// conversionBetween returns the conversion between two units. Its Factor is 0 if there is none.
+func conversionBetween(from, to string) (x tsdb.Conversion) {
+	if c, ok := unit.Between(from, to); ok {
+		x.Factor, x.Offset = c.Linear()
+	}
+	return x
+}
+
+// rescaling returns how a new scale and offset change what is recorded for the same value of a device, and whether they do.
+func rescaling(before, after Display) (tsdb.Conversion, bool) {
 	was, is := cmp.Or(before.Meaning, &reading.Meaning{}), cmp.Or(after.Meaning, &reading.Meaning{})
 	ratio := cmp.Or(is.Scale, 1) / cmp.Or(was.Scale, 1)
-	rescaled := ratio != 1 || was.Offset != is.Offset
-	factor, related := readingfile.UnitFactor(c.Unit, c.NextUnit)
+	return tsdb.Conversion{Factor: ratio, Offset: is.Offset - was.Offset*ratio}, ratio != 1 || was.Offset != is.Offset
+}
+
+// fits reports whether two conversions are the same, as far as people type them: 0.5556 and -17.78 turn °F into °C.
+func fits(a, b tsdb.Conversion) bool {
+	const tolerance = 1e-3
+	return math.Abs(a.Factor/b.Factor-1) < tolerance && math.Abs(a.Offset-b.Offset) <= tolerance*max(math.Abs(b.Offset), 1e-6*b.Factor)
+}
+
+// changeOfType returns how a new display changes the unit or the scale of what is recorded, and whether it does.
+//
+// If the scale and the offset change as the two units demand, the devices send the same values as before, and the past is converted
+// automatically. A new unit or a new scale alone may also be a correction, so only the owner can decide.
+func changeOfType(typ, channel string, before, after Display) (UnitChange, bool) {
+	c := UnitChange{Channel: channel, Type: typ, Unit: cmp.Or(before.Unit, unit.InName(channel)), NextUnit: cmp.Or(after.Unit, unit.InName(channel))}
+	scaling, rescaled := rescaling(before, after)
+	relabelled := !SameUnit(c.Unit, c.NextUnit)
 	switch {
-	case related:
-		c.Conversion.Factor = factor
-		const noise = 1e-9
-		c.converting = math.Abs(ratio/factor-1) < noise && math.Abs(is.Offset-was.Offset*factor) <= noise*math.Abs(is.Offset)
-	case rescaled && ratio > 0:
-		c.Conversion = tsdb.Conversion{Factor: ratio, Offset: is.Offset - was.Offset*ratio}
+	case relabelled && unit.Converts(c.Unit, c.NextUnit):
+		c.Conversion = conversionBetween(c.Unit, c.NextUnit)
+		c.converting = rescaled && fits(scaling, c.Conversion)
+	case rescaled && scaling.Factor > 0:
+		c.Conversion = scaling
 	}
-	return c, rescaled || c.Unit != "" && c.NextUnit != ""
+	return c, rescaled || relabelled && c.Unit != "" && c.NextUnit != ""
 }
 
 // changeOfSource returns the change of a device whose events name another unit from some time on.
 func changeOfSource(name tsdb.Name, before, after string, at int64) UnitChange {
-	c := UnitChange{Channel: name.Channel, Source: name.Source, At: at, Unit: before, NextUnit: after}
-	c.Conversion.Factor, _ = readingfile.UnitFactor(before, after)
-	return c
+	return UnitChange{Channel: name.Channel, Source: name.Source, At: at, Unit: before, NextUnit: after, Conversion: conversionBetween(before, after)}
 }

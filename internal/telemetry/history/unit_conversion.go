@@ -27,6 +27,8 @@ type Past string
 type PastStatement struct {
 	Past      Past
 	ChangedAt time.Time
+	// TakeOver lets a new formula replace a channel that devices send.
+	TakeOver bool
 }
 
 // The statements.
@@ -39,26 +41,21 @@ const (
 // conversionSlice is how long a request converts readings itself, and how long the job works before it turns to another organisation.
 const conversionSlice = 2 * time.Second
 
-// noteUnitChanges records how new displays change units, and what the owner states about the past. recorded has the
-// channels that have readings. It returns the changes that the channels have afterwards.
-func noteUnitChanges(
-	ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, before, after map[string]Display, recorded []string, stated PastStatement,
-) (left UnitChanges, err error) {
-	past := stated.Past
-	for _, channel := range recorded {
+// noteUnitChanges records how a redefinition changes the units of the channels that have readings, and what the owner states about
+// the past. It returns the changes that the channels have afterwards.
+func noteUnitChanges(ctx context.Context, tx *store.Tx, x *Redefinition, stated PastStatement) (left UnitChanges, err error) {
+	org, past := x.Org, stated.Past
+	for _, channel := range x.recorded {
 		all, err := readUnitChanges(ctx, tx, org, `channel = $2`, channel)
 		if err != nil {
 			return nil, err
 		}
-		all = slices.DeleteFunc(all, func(c UnitChange) bool { return c.Type != typ && !(UnitChange{Type: typ}).Covers(c.Source) })
-		c, changes := changeOfType(typ, channel, displayOf(before, channel), displayOf(after, channel))
-		if changes {
+		all = slices.DeleteFunc(all, func(c UnitChange) bool { return c.Type != x.Type && !(UnitChange{Type: x.Type}).Covers(c.Source) })
+		if c, changes := x.changeOf(channel); changes {
 			c.At = time.Now().UnixMilli()
-			c.converting = c.converting && !slices.ContainsFunc(all, func(earlier UnitChange) bool { return !earlier.converting })
-			if err := c.insert(ctx, tx, org); err != nil {
+			if all, err = all.add(ctx, tx, x, c); err != nil {
 				return nil, err
 			}
-			all = append(all, c)
 		}
 		if err := all.restate(ctx, tx, org, stated.ChangedAt); err != nil {
 			return nil, err
@@ -73,6 +70,38 @@ func noteUnitChanges(
 		}
 	}
 	return left, nil
+}
+
+// add stores a new change of a type. It may undo or complete the one before it, if that still waits for the owner.
+func (all UnitChanges) add(ctx context.Context, tx *store.Tx, x *Redefinition, c UnitChange) (UnitChanges, error) {
+	if n := len(all); n > 0 && all[n-1].Type != "" && !all[n-1].converting {
+		last := &all[n-1]
+		c.At = max(c.At, last.At+1)
+		byUnits := conversionBetween(last.Unit, last.NextUnit)
+		wasRelabelled := !last.isOfScale() && last.Conversion.Factor == byUnits.Factor
+		switch {
+		case wasRelabelled && !x.Step(c.Channel).rescaled && SameUnit(c.NextUnit, last.Unit) && x.past == PastUnstated:
+			_, err := last.delete(ctx, tx, x.Org) // the wrong unit is taken back
+			return all[:n-1], err
+		case !c.isOfScale() || last.isOfScale() || byUnits.Factor == 0 || c.Conversion.Factor == 0:
+		case fits(c.Conversion, last.Conversion): // the scale follows its unit in a second command
+			if _, err := last.delete(ctx, tx, x.Org); err != nil {
+				return nil, err
+			}
+			c.Unit, c.Conversion, c.converting = last.Unit, last.Conversion, true
+			all = all[:n-1]
+		default: // the readings before last are right in their unit, so its conversion must make up for the new one
+			was, then := last.Conversion, c.Conversion
+			last.Conversion.Factor, last.Conversion.Offset = was.Factor/then.Factor, (was.Offset-then.Offset)/then.Factor
+			factor, shift := reading.FormatNumber(last.Conversion.Factor, 0), reading.FormatNumber(last.Conversion.Offset, 0)
+			const update = `UPDATE unit_change SET factor = $6, shift = $7` + whereUnitChange + ` AND at_ms = $5`
+			if err := store.Exec(ctx, tx, update, x.Org, last.Channel, last.Type, last.Source, last.At, factor, shift); err != nil {
+				return nil, err
+			}
+		}
+	}
+	c.converting = c.converting && !slices.ContainsFunc(all, func(earlier UnitChange) bool { return !earlier.converting })
+	return append(all, c), c.insert(ctx, tx, x.Org)
 }
 
 // restate gives the last change another time, unless that is zero.
@@ -122,7 +151,7 @@ func (all UnitChanges) describe(past Past) string {
 	return strings.Join(slices.Compact(texts), "; ")
 }
 
-// channelsWithOtherUnit returns the channels that have readings on devices of a type, and that a statement or a new unit in the displays affects.
+// channelsWithOtherUnit returns the channels that have readings on devices of a type, and that a statement or a new unit or scale in the displays affects.
 // Other changes of a type do not depend on the history being reachable.
 func (s *Service) channelsWithOtherUnit(
 	ctx context.Context, org auth.OrgID, typ string, displays map[string]Display, stated PastStatement,
@@ -134,7 +163,9 @@ func (s *Service) channelsWithOtherUnit(
 	}
 	displays = maps.Clone(displays)
 	maps.DeleteFunc(displays, func(channel string, d Display) bool {
-		return stated == PastStatement{} && d.Unit == before[channel].Unit
+		d.Meaning = changedMeaning(before[channel].Meaning, d.Meaning)
+		_, rescaled := rescaling(before[channel], d)
+		return stated.Past == PastUnstated && stated.ChangedAt.IsZero() && d.Unit == before[channel].Unit && !rescaled
 	})
 	if len(displays) == 0 {
 		return nil, nil
@@ -165,22 +196,31 @@ func (s *Service) channelsWithOtherUnit(
 	return recorded, nil
 }
 
-// finishUnitChanges converts as much as a request has time for, and warns of the changes that are left.
-func (s *Service) finishUnitChanges(ctx context.Context, org auth.OrgID, changes UnitChanges) {
-	if slices.ContainsFunc(changes, func(c UnitChange) bool { return c.converting }) {
-		release := s.holdBackfill(org)
+// commitAndConvert commits a change of units, and converts as much as a request has time for. Events wait meanwhile, so that no
+// reading in the old unit meets a limit in the new one, and a running total goes on from its converted value.
+func (s *Service) commitAndConvert(ctx context.Context, org auth.OrgID, commit func() error) error {
+	defer s.conversionDue.Notify()
+	release := s.holdBackfill(org)
+	defer release()
+	isPaused := s.isPaused(org) // its lock must not be taken while batches wait
+	return s.betweenBatches(ctx, org, func() error {
+		if err := commit(); err != nil || isPaused {
+			return err
+		}
 		s.try(ctx, "convert readings", s.convertSome(ctx, org))
-		release()
-		s.conversionDue.Notify()
-	}
+		return nil
+	})
+}
+
+// reportUnitChanges says which changes are converted, and warns of those that are left.
+func (s *Service) reportUnitChanges(ctx context.Context, org auth.OrgID, changes UnitChanges) {
 	for _, c := range changes {
 		left, err := readUnitChanges(ctx, s.DB, org, `channel = $2 AND type = $3 AND source = $4 AND at_ms = $5`, c.Channel, c.Type, c.Source, c.At)
 		if err != nil || len(left) > 0 {
 			warning.From(ctx).Add(c.advice())
 			continue
 		}
-		warning.From(ctx).Add("the earlier readings of " + reading.QuoteChannel(c.Channel) + " were converted to the new unit; " +
-			"the limits of alarm rules and the formulas that read it are unchanged")
+		warning.From(ctx).Add("the earlier readings of " + reading.QuoteChannel(c.Channel) + " were converted to the new unit")
 	}
 }
 
@@ -199,7 +239,9 @@ func (s *Service) conversionRound(ctx context.Context) error {
 	for _, org := range orgs {
 		s.conversionDue.Notify()
 		if lock := &s.locksOf(org).backfill; lock.TryLock() {
-			failed = errors.Join(failed, s.convertSome(iam.ForOrg(ctx, org), org))
+			if !s.isPaused(org) {
+				failed = errors.Join(failed, s.convertSome(iam.ForOrg(ctx, org), org))
+			}
 			lock.Unlock()
 		}
 	}
@@ -210,7 +252,7 @@ func (s *Service) conversionRound(ctx context.Context) error {
 // The store converts a channel atomically and only once, so the position in the fleet need not survive a restart.
 func (s *Service) convertSome(ctx context.Context, org auth.OrgID) error {
 	all, err := readUnitChanges(ctx, s.DB, org, `converting`)
-	if err != nil || s.isPaused(org) {
+	if err != nil || len(all) == 0 {
 		return err
 	}
 	defer s.DB.Changes().Announce(store.Change{Org: string(org), Kind: store.Audited}) // for open dashboards

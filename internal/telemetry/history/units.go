@@ -14,7 +14,6 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
-	"github.com/keepmq/keepmq/internal/telemetry/readingfile"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -100,7 +99,7 @@ func (r *recorder) noteUnit(name tsdb.Name, unit string, at int64) {
 
 // isOtherUnit reports whether readings in one unit have been followed by some in another.
 func isOtherUnit(before, after string) bool {
-	return before != "" && !readingfile.SameUnit(before, after)
+	return before != "" && !SameUnit(before, after)
 }
 
 // reportOtherUnit warns the owner if a channel now has readings in two units, and reports whether it has.

@@ -86,6 +86,8 @@ type Meaning struct {
 type Formula struct {
 	Text   string `json:"text"`
 	MaxAge string `json:"max_age,omitempty"` // of its inputs, as in 5s; empty: as each input reports
+	// Units has the units in which it reads some inputs and, under its channel's own name, that of its result.
+	Units map[string]string `json:"units,omitempty"`
 }
 
 // Age returns the time that MaxAge states, and whether it states one.

@@ -44,6 +44,7 @@ type AlarmRule struct {
 	Silent     int64    `json:"silent_seconds,omitempty" minimum:"0" maximum:"31622400" doc:"Time without a reading."`
 	For        int64    `json:"for_seconds,omitempty" minimum:"0" maximum:"31622400" doc:"How long the condition must hold."`
 	Hysteresis float64  `json:"hysteresis,omitempty" doc:"How far the value must come back for the alarm to clear."`
+	Unit       string   `json:"unit,omitempty" maxLength:"16" doc:"Of its numbers, which are converted to each type's unit. Default: the channel's."`
 	Severity   string   `json:"severity,omitempty" enum:"low,medium,high" doc:"Default: medium."`
 	Condition  string   `json:"condition,omitempty" readOnly:"true" doc:"The condition in words."`
 	Warning    string   `json:"warning,omitempty" readOnly:"true" doc:"Why the rule cannot raise an alarm as things are."`
@@ -61,14 +62,14 @@ type AlarmRule struct {
 func alarmRuleOf(r alarm.Rule) AlarmRule {
 	return AlarmRule{Name: r.Name, Channel: r.Channel, Device: r.Source, Type: r.Type, Group: r.Group, Where: r.Where,
 		Above: r.Above, Below: r.Below, Rate: r.Rate, Equals: r.Equals, Silent: int64(r.Silent.Seconds()), For: int64(r.For.Seconds()),
-		Hysteresis: r.Hysteresis, Severity: string(r.Severity), Condition: r.Condition(), Warning: r.Warning, Created: optional(r.Created),
+		Unit: r.Unit, Hysteresis: r.Hysteresis, Severity: string(r.Severity), Condition: r.Condition(), Warning: r.Warning, Created: optional(r.Created),
 		Notify: r.Notify, Escalate: escalationOf(r.Escalate), Hours: r.Hours, Told: r.Audience.Told, NotifyWarning: r.Audience.Warning}
 }
 
 func (b AlarmRule) value() alarm.Rule {
 	return alarm.Rule{Name: b.Name, Channel: b.Channel, Source: b.Device, Type: b.Type, Group: b.Group,
 		Where: b.Where, Above: b.Above, Below: b.Below, Rate: b.Rate, Equals: b.Equals, Silent: time.Duration(b.Silent) * time.Second,
-		For: time.Duration(b.For) * time.Second, Hysteresis: b.Hysteresis, Severity: alert.Severity(b.Severity),
+		For: time.Duration(b.For) * time.Second, Hysteresis: b.Hysteresis, Unit: b.Unit, Severity: alert.Severity(b.Severity),
 		Policy: alarm.Policy{Notify: b.Notify, Escalate: sortedSteps(b.Escalate), Hours: b.Hours}}
 }
 
@@ -105,6 +106,7 @@ type AlarmRuleChange struct {
 	Silent     *int64   `json:"silent_seconds,omitempty" minimum:"0" maximum:"31622400"`
 	For        *int64   `json:"for_seconds,omitempty" minimum:"0" maximum:"31622400"`
 	Hysteresis *float64 `json:"hysteresis,omitempty"`
+	Unit       *string  `json:"unit,omitempty" maxLength:"16" doc:"Of its numbers. Empty: the channel's, as with a new channel."`
 	Severity   *string  `json:"severity,omitempty" enum:"low,medium,high"`
 
 	Notify   []string         `json:"notify,omitempty" maxItems:"20" doc:"Empty: the contacts that choose such alarms."`
@@ -121,7 +123,10 @@ func valueOr[T any](p *T, otherwise T) T {
 }
 
 func (c AlarmRuleChange) apply(r *alarm.Rule) {
-	r.Channel = valueOr(c.Channel, r.Channel)
+	if valueOr(c.Channel, r.Channel) != r.Channel {
+		r.Channel, r.Unit = *c.Channel, ""
+	}
+	r.Unit = valueOr(c.Unit, r.Unit)
 	r.Severity = alert.Severity(valueOr(c.Severity, string(r.Severity)))
 	if c.Device != nil || c.Type != nil || c.Group != nil {
 		r.Source, r.Type, r.Group = valueOr(c.Device, ""), valueOr(c.Type, ""), valueOr(c.Group, r.Group) // a group is a limit: it goes only by name

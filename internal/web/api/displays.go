@@ -35,6 +35,8 @@ type ChannelDisplay struct {
 	Meaning  *ChannelMeaning   `json:"meaning,omitempty" doc:"If it is left out, it stays as it is. To remove it, send only the kind auto."`
 	Formula  *string           `json:"formula,omitempty" nullable:"true" doc:"Computes the channel. If it is left out, it stays. An empty one removes it."`
 	MaxAge   string            `json:"max_age,omitempty" doc:"With formula: how old an input may be, such as 5s. Default: as the input reports."`
+
+	FormulaUnits map[string]string `json:"formula_units,omitempty" doc:"By channel: the units that the formula reads and gives. They stay with its text."`
 }
 
 // ChannelMeaning says how the values that devices send from now on are recorded.
@@ -66,7 +68,7 @@ func channelMeaningOf(m *reading.Meaning) *ChannelMeaning {
 func (d ChannelDisplay) value() (out history.Display, err error) {
 	out = history.Display{Label: d.Label, Unit: d.Unit, Decimals: d.Decimals, States: d.States}
 	if d.Formula != nil || d.MaxAge != "" {
-		out.Formula = &reading.Formula{Text: valueOr(d.Formula, ""), MaxAge: d.MaxAge}
+		out.Formula = &reading.Formula{Text: valueOr(d.Formula, ""), MaxAge: d.MaxAge, Units: d.FormulaUnits}
 	}
 	m := d.Meaning
 	if m == nil {
@@ -90,6 +92,7 @@ type ChannelDisplays struct {
 	Channels  []ChannelDisplay `json:"channels" minItems:"1"`
 	Past      string           `json:"past,omitempty" enum:"convert,same" doc:"Their readings from before a change of unit are to be converted, or were in today's unit."`
 	ChangedAt time.Time        `json:"changed_at,omitzero" doc:"When the devices changed to today's unit. Default: when the type did."`
+	TakeOver  bool             `json:"take_over,omitempty" doc:"A new formula may replace a channel that devices send."`
 }
 
 func (s *server) listDisplays(ctx context.Context, actor iam.Actor, in *InType) (*body[list[ChannelDisplay]], error) {
@@ -101,7 +104,7 @@ func (s *server) listDisplays(ctx context.Context, actor iam.Actor, in *InType) 
 		d := all[channel]
 		out := ChannelDisplay{Channel: channel, Label: d.Label, Unit: d.Unit, Decimals: d.Decimals, States: d.States, Meaning: channelMeaningOf(d.Meaning)}
 		if d.Formula != nil {
-			out.Formula, out.MaxAge = &d.Formula.Text, d.Formula.MaxAge
+			out.Formula, out.MaxAge, out.FormulaUnits = &d.Formula.Text, d.Formula.MaxAge, d.Formula.Units
 		}
 		return out
 	}), nil
@@ -119,7 +122,7 @@ func (s *server) putDisplays(ctx context.Context, actor iam.Actor, in *struct {
 		}
 		displays[d.Channel] = display
 	}
-	stated := history.PastStatement{Past: history.Past(in.Body.Past), ChangedAt: in.Body.ChangedAt}
+	stated := history.PastStatement{Past: history.Past(in.Body.Past), ChangedAt: in.Body.ChangedAt, TakeOver: in.Body.TakeOver}
 	if err := s.History.SetTypeDisplaysWithPast(ctx, actor, in.org(), in.Type, displays, stated); err != nil {
 		return nil, err
 	}

@@ -97,13 +97,14 @@ func (s *server) ruleForm(r *http.Request, actor iam.Actor, f frame, rule alarm.
 	x.Preview = s.previewOf(r, actor, f.Org, rule)
 	// The field has the label, if saving the form turns that into the same channel again.
 	labelled := rule
-	labelled.Channel, _ = x.Labels.Of(rule)
+	label, channelUnit := x.Labels.Of(rule)
+	labelled.Channel = label
 	if meant, err := s.Alarms.ChannelFor(ctx, actor, f.Org.ID, labelled); err == nil && meant == rule.Channel {
 		rule = labelled
 	}
 	chosen := s.deviceFinder(actor, f.Org).text(ctx, ruleDevices, newDeviceChoice(rule.Source, rule.Group, rule.Type))
 	rule.Policy = renamed(rule.Policy, x.People.textFor)
-	x.Form = refill(r, ruleFields(rule, chosen, reader.Table.HasDevices())...)
+	x.Form = refill(r, ruleFields(rule, chosen, channelUnit, reader.Table.HasDevices())...)
 	x.Escalation = refill(r, escalationFields(rule.Policy)...)
 	return x, nil
 }
@@ -139,7 +140,7 @@ func channelChoices(names []string, labels alarm.Labels, rule alarm.Rule) (all [
 	return all
 }
 
-func ruleFields(rule alarm.Rule, chosen string, hasDevices bool) []input {
+func ruleFields(rule alarm.Rule, chosen, channelUnit string, hasDevices bool) []input {
 	devices := ruleDevices.optional("Devices", chosen, allDevices)
 	if !hasDevices {
 		devices = input{Name: ruleDevices.Name, Label: "Topic", Called: "device", Value: chosen, Max: 200, Optional: true, Placeholder: "all topics"}
@@ -151,6 +152,7 @@ func ruleFields(rule alarm.Rule, chosen string, hasDevices bool) []input {
 		{Name: "is", Label: "Comparison", Value: is, Choices: comparisons},
 		{Name: "value", Label: "Value", Called: "above,below,equals,rate,silent", Value: value, Max: 100, Placeholder: "value",
 			Hint: "Write a range as 2 to 8, and a time as 10 min", Example: "-15.5"},
+		{Name: "unit", Label: "Unit", Value: rule.Unit, Max: history.MaxUnit, Optional: true, Placeholder: cmp.Or(channelUnit, "unit")},
 		{Name: "notify1", Label: "Person or address", Called: "notify", Value: cmp.Or(rule.Notify...), List: "contacts", Optional: true,
 			Placeholder: "name or e-mail address", Hint: "Leave this empty to tell every contact that gets alarms of this severity."},
 	}
@@ -290,7 +292,7 @@ func (s *server) postedRule(r *http.Request, actor iam.Actor, org records.Org) (
 	var mistakes iam.Mistakes
 	mistakes.Add(err)
 	rule = alarm.Rule{Name: posted(r, "name"), Channel: posted(r, "channel"), Source: chosen.Device(), Type: chosen.Type, Group: chosen.Group(),
-		Where: posted(r, "where"), Severity: alert.Severity(posted(r, "severity"))}
+		Where: posted(r, "where"), Unit: posted(r, "unit"), Severity: alert.Severity(posted(r, "severity"))}
 	mistakes.Add(postedComparison(r, &rule))
 	rule.For, err = typedSeconds("delay", posted(r, "delay"))
 	mistakes.Add(err)

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/telemetry/dashboard"
+	"github.com/keepmq/keepmq/internal/telemetry/formula"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 )
 
@@ -125,7 +126,8 @@ type typeChannelsPage struct {
 	said
 	Type  string
 	Rows  []displayRow
-	Spare displayRow // empty
+	Spare displayRow // empty, unless the form was refused
+	Past  input
 	Pages pager
 	After string // the page to stay on
 }
@@ -133,9 +135,10 @@ type typeChannelsPage struct {
 // A displayRow is a channel's display as it is typed.
 type displayRow struct {
 	Channel, Label, Unit, Decimals, States string
-	Formula                                string // which has its own page
+	Formula, FormulaUnits                  string // which has its own page
 	UsualUnit                              string // applies without Unit
 	Meaning                                history.MeaningForm
+	IsSpare                                bool // its channel was typed in
 }
 
 func (s *server) typeChannels(w http.ResponseWriter, r *http.Request, actor iam.Actor, what said) (err error) {
@@ -149,7 +152,29 @@ func (s *server) typeChannels(w http.ResponseWriter, r *http.Request, actor iam.
 	}
 	p.Rows, p.Pages = pageOfChannels(r, p.Rows)
 	p.After = r.URL.Query().Get("after")
+	if rows := postedDisplays(r); len(rows) > 0 && rows[len(rows)-1].IsSpare {
+		p.Spare = rows[len(rows)-1]
+	}
+	p.Past = pastInput(r)
 	return s.render(w, r, p.status(), "type_channels.html", p)
+}
+
+// pastInput is the field that says what a new unit or scale means for earlier readings and for limits.
+func pastInput(r *http.Request) input {
+	return input{Name: "past", Label: "After a change of unit or scale", Value: r.PostFormValue("past"), Optional: true, Choices: []choice{
+		{"", "Convert if the scale fits the new unit"},
+		{string(history.PastConvert), "Convert earlier readings and limits (--past convert)"},
+		{string(history.PastSame), "Keep all numbers: only the label was wrong (--past same)"},
+	}}
+}
+
+// postedPast reads the field of pastInput.
+func postedPast(r *http.Request) (history.Past, error) {
+	past := history.Past(r.PostFormValue("past"))
+	if past != history.PastUnstated && past != history.PastConvert && past != history.PastSame {
+		return "", errs.E(errs.Invalid, "past must be convert or same")
+	}
+	return past, nil
 }
 
 // displayRows returns the sorted channels of a type that have readings or settings, with what a refused form has posted.
@@ -160,13 +185,12 @@ func (s *server) displayRows(r *http.Request, actor iam.Actor, f frame, typ stri
 	}
 	rows := map[string]displayRow{}
 	for channel, d := range set {
-		rows[channel] = displayRow{
-			Channel: channel, Label: d.Label, Unit: d.Unit, Decimals: numberText(d.Decimals),
-			States: history.FormatStates(d.States), Meaning: history.FormOf(d.Meaning),
-		}
+		rows[channel] = rowOf(channel, d)
 	}
 	for _, row := range postedDisplays(r) {
-		rows[row.Channel] = row
+		if !row.IsSpare {
+			rows[row.Channel] = row
+		}
 	}
 	recorded, err := s.recordedChannels(r, actor, f, typ)
 	if optional(err) != nil {
@@ -180,7 +204,7 @@ func (s *server) displayRows(r *http.Request, actor iam.Actor, f frame, typ stri
 	for _, channel := range slices.Sorted(maps.Keys(rows)) {
 		row := rows[channel]
 		if f := set[channel].Formula; f != nil {
-			row.Formula = f.Text
+			row.Formula, row.FormulaUnits = f.Text, formula.DescribeUnits(f.Units)
 		}
 		all = append(all, row)
 	}
@@ -201,6 +225,7 @@ func postedDisplays(r *http.Request) (rows []displayRow) {
 		if channel != "" {
 			field := func(name string) string { return rowField(r.PostForm, name, i) }
 			rows = append(rows, displayRow{
+				IsSpare: r.PostForm.Has("spare") && i == len(r.PostForm["channel"])-1,
 				Channel: channel, Label: field("label"), Unit: field("unit"), Decimals: field("decimals"), States: field("states"),
 				Meaning: history.MeaningForm{
 					Kind: field("kind"), Scale: field("scale"), Offset: field("offset"), Missing: field("missing"),
@@ -247,13 +272,49 @@ func (s *server) changeTypeChannels(w http.ResponseWriter, r *http.Request, acto
 }
 
 func (s *server) setDisplays(r *http.Request, actor iam.Actor, f frame) error {
+	typ := r.PostFormValue("type")
+	stored, err := s.History.TypeDisplays(r.Context(), actor, f.Org.ID, typ)
+	if err != nil {
+		return err
+	}
+	past, err := postedPast(r)
+	if err != nil {
+		return err
+	}
 	displays := map[string]history.Display{}
 	for _, row := range postedDisplays(r) {
 		d, err := row.display()
 		if err != nil {
 			return errs.E(errs.Invalid, "channel %.60q: %s", row.Channel, errs.Message(err))
 		}
+		if above, isListed := displays[row.Channel]; row.IsSpare && (!stored[row.Channel].IsZero() || isListed && rowOf("", above) != displayRow{}) {
+			return errs.E(errs.Conflict, "channel %.60q has settings already; change them in its own row", row.Channel)
+		}
 		displays[row.Channel] = d
 	}
-	return s.History.SetTypeDisplays(r.Context(), actor, f.Org.ID, r.PostFormValue("type"), displays)
+	if past != history.PastUnstated {
+		keepEdited(displays, stored)
+	}
+	return s.History.SetTypeDisplaysWithPast(r.Context(), actor, f.Org.ID, typ, displays, history.PastStatement{Past: past})
+}
+
+// keepEdited drops the rows that are as they were, so that a statement about the past does not settle other channels.
+// If no row is edited, the statement is about all of them.
+func keepEdited(displays, stored map[string]history.Display) {
+	isSame := func(channel string, d history.Display) bool {
+		return rowOf(channel, d) == rowOf(channel, stored[channel])
+	}
+	for channel, d := range displays {
+		if !isSame(channel, d) {
+			maps.DeleteFunc(displays, isSame)
+			return
+		}
+	}
+}
+
+func rowOf(channel string, d history.Display) displayRow {
+	return displayRow{
+		Channel: channel, Label: d.Label, Unit: d.Unit, Decimals: numberText(d.Decimals),
+		States: history.FormatStates(d.States), Meaning: history.FormOf(d.Meaning),
+	}
 }

@@ -70,6 +70,12 @@ func (s *server) showFormula(w http.ResponseWriter, r *http.Request, actor iam.A
 			Hint: "A time in s, min or h. Without it, four of a channel's stated intervals, or else from 20 min on, by its rhythm."},
 		{Name: "device", Label: "Device to try it on", Value: device, Optional: true},
 	}
+	if p.Saved {
+		p.Form = append(p.Form, pastInput(r))
+	} else {
+		p.Form = append(p.Form, input{Name: "take_over", Label: "If the channel has readings already", Value: r.PostFormValue("take_over"), Optional: true,
+			Choices: []choice{{"", "Do not save"}, {"yes", "Take it over, and leave out what devices send"}}})
+	}
 	p.Past = []input{
 		{Name: "since", Label: "How far back", Type: "duration", Value: "30 days"},
 		{Name: "stored", Label: "Values that it has already", Choices: []choice{{"keep", "Keep them"}, {"replace", "Compute them anew"}},
@@ -153,7 +159,12 @@ func (s *server) saveFormula(r *http.Request, actor iam.Actor, org auth.OrgID) e
 	if err := d.Check(); err != nil { // without the channel's name before it, so that it is shown at its field
 		return err
 	}
-	return s.History.SetTypeDisplays(r.Context(), actor, org, typ, map[string]history.Display{channel: d})
+	past, err := postedPast(r)
+	if err != nil {
+		return err
+	}
+	stated := history.PastStatement{Past: past, TakeOver: r.PostFormValue("take_over") != ""}
+	return s.History.SetTypeDisplaysWithPast(r.Context(), actor, org, typ, map[string]history.Display{channel: d}, stated)
 }
 
 func (s *server) startBackfill(r *http.Request, actor iam.Actor, org auth.OrgID) error {
