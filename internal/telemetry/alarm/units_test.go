@@ -3,6 +3,7 @@ package alarm
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam/records"
@@ -15,6 +16,14 @@ var (
 	inFahrenheit = history.Display{Unit: "°F", Meaning: &reading.Meaning{Scale: 1.8, Offset: 32}}
 	inCelsius    = history.Display{Unit: "°C", Meaning: &reading.Meaning{}}
 )
+
+// newRecentWorld returns a world whose readings precede the real time, by which the history dates a change of unit.
+func newRecentWorld(t *testing.T) *world {
+	w := newWorld(t, records.ProfileIoT2)
+	w.restart(float64(time.Now().Add(-time.Hour).Unix() - epoch/1000))
+	w.pass(1)
+	return w
+}
 
 // describe sets the display of a type's channel celsius.
 func (w *world) describe(typ string, d history.Display, past history.Past) error {
@@ -46,7 +55,7 @@ func wantRefusal(t *testing.T, err error, want string) {
 
 func TestLimitsFollowTheUnit(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, records.ProfileIoT2)
+	w := newRecentWorld(t)
 	w.create(Rule{Type: "fridge", Below: new(0.0), Above: new(10.0), Hysteresis: 1})
 	w.create(Rule{Name: "Fast", Source: "fridge:b", Rate: new(500.0)})
 	w.create(Rule{Name: "Fault", Type: "fridge", Equals: "85"})
@@ -71,7 +80,7 @@ func TestLimitsFollowTheUnit(t *testing.T) {
 
 func TestUnconvertedReadingsAreNotJudgedAgain(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, records.ProfileIoT2)
+	w := newRecentWorld(t)
 	w.create(Rule{Type: "fridge", Below: new(0.0), Above: new(10.0)})
 	w.send("fridge:a", 45)
 	w.send("fridge:b", 5)
@@ -84,7 +93,7 @@ func TestUnconvertedReadingsAreNotJudgedAgain(t *testing.T) {
 
 func TestRuleAcrossTypesKeepsItsUnit(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, records.ProfileIoT2)
+	w := newRecentWorld(t)
 	w.group("pumps", "pump:c")
 	w.create(Rule{Above: new(10.0)})
 	w.create(Rule{Name: "Pumps", Group: "pumps", Above: new(90.0)})
@@ -122,7 +131,7 @@ func TestRuleAcrossTypesKeepsItsUnit(t *testing.T) {
 func TestUnclearChangeOfUnitIsRefused(t *testing.T) {
 	t.Parallel()
 	for past, want := range map[history.Past]string{history.PastConvert: "celsius above 50 °F", history.PastSame: "celsius above 10 °F"} {
-		w := newWorld(t, records.ProfileIoT2)
+		w := newRecentWorld(t)
 		w.create(Rule{Type: "fridge", Above: new(10.0)})
 		w.send("fridge:a", 5)
 		wantRefusal(t, w.describe("fridge", history.Display{Unit: "°F"}, ""), `alarm rule "R". Give keepmq type channel --scale 1.8 --offset 32 if`)
@@ -134,7 +143,7 @@ func TestUnclearChangeOfUnitIsRefused(t *testing.T) {
 
 func TestFileCannotBringOldNumbersBack(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, records.ProfileIoT2)
+	w := newRecentWorld(t)
 	inFile := w.create(Rule{Type: "fridge", Above: new(10.0)})
 	ctx := resource.Applying(t.Context())
 	require.OK(t, w.History.SetTypeDisplays(ctx, w.admin, w.org, "fridge", map[string]history.Display{"celsius": inFahrenheit}))
