@@ -79,7 +79,7 @@ type Service struct {
 func New(c Config) *Service {
 	s := &Service{Config: c, batch: 500, maxListed: 10_000, changed: background.NewSignal(), now: time.Now, progress: c.History.Progress}
 	c.History.SetWatcher(s)
-	c.History.OnRedefinition(s.followRedefinition)
+	c.History.SetFollower("alarm rules", s.followRedefinition)
 	c.Devices.OnSetAside(s.setAside)
 	c.Devices.OnHandover(s.handOver)
 	c.Alerts.Alarms = forAlerts{s}

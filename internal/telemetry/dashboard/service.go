@@ -51,7 +51,7 @@ func New(c Config) *Service {
 	s := &Service{Config: c, reportBytes: maxReportBytes, summaryTime: maxSummaryTime}
 	c.Devices.AddGroupUse(devices.GroupUse{Noun: "dashboard link", Query: `SELECT '' FROM dashboard_link WHERE org = $1 AND group_id = $2`})
 	c.History.OnConverted = convertExchanges
-	c.History.OnRedefinition(followRedefinition)
+	c.History.SetFollower("dashboards", followRedefinition)
 	c.Devices.OnSetAside(setAsideExchanges)
 	c.Devices.OnHandover(noteDeviceLinks)
 	c.Devices.OnHandover(noteOpenLinks)

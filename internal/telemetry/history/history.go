@@ -72,7 +72,7 @@ type Service struct {
 	onReadings atomic.Pointer[func(auth.OrgID, []tsdb.Reading)]
 	onDigest   atomic.Pointer[func(auth.OrgID, *Digest)]
 
-	followers []func(context.Context, *store.Tx, *Redefinition) error
+	followers map[string]Follower // by the kind of dependents
 
 	watcher  Watcher
 	tracked  sync.Map // auth.OrgID to its *recorder, while that stores readings
@@ -105,6 +105,7 @@ func New(c Config) *Service {
 	s := &Service{Config: c, behind: make(chan struct{}, 1), recorders: map[auth.OrgID]*recorder{}, awaitFor: defaultAwaitFor,
 		exports: &fairqueue.Queue{Total: 32, PerOrg: 8}, watcher: noWatcher{}, backfillDue: background.NewSignal(),
 		lateDue: background.NewSignal(), conversionDue: background.NewSignal()}
+	s.followers = map[string]Follower{}
 	s.room = newRoomKeeper()
 	c.Devices.Watch(deviceWatcher{s})
 	c.Devices.SetHasReadings(hasReadings(deviceStore{c.Store, c.Devices}))

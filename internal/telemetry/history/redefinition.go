@@ -52,10 +52,11 @@ type finding struct {
 	dependents []resource.Dependent
 }
 
-// OnRedefinition adds a function that makes some dependents follow a Redefinition. Call it before Start.
-func (s *Service) OnRedefinition(follow func(context.Context, *store.Tx, *Redefinition) error) {
-	s.followers = append(s.followers, follow)
-}
+// A Follower makes the dependents of one kind follow a Redefinition.
+type Follower func(context.Context, *store.Tx, *Redefinition) error
+
+// SetFollower sets the Follower for a kind of dependents, such as alarm rules. Call it before Start.
+func (s *Service) SetFollower(kind string, follow Follower) { s.followers[kind] = follow }
 
 // An Effect says what a Redefinition does to the numbers that are compared with a channel.
 type Effect int
@@ -257,8 +258,8 @@ func (x *Redefinition) texts(ctx context.Context, all []finding, allowed rbac.Se
 // redefine makes all dependents follow, or refuses. It returns the formulas whose units it has stored, and the warnings for after the commit.
 func (s *Service) redefine(ctx context.Context, tx *store.Tx, x *Redefinition, allowed rbac.Set) (pinned, warnings []string, err error) {
 	units := x.formulaUnits(ctx)
-	for _, follow := range s.followers {
-		if err := follow(ctx, tx, x); err != nil {
+	for _, kind := range slices.Sorted(maps.Keys(s.followers)) {
+		if err := s.followers[kind](ctx, tx, x); err != nil {
 			return nil, nil, err
 		}
 	}
