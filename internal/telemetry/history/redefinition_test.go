@@ -91,7 +91,7 @@ func TestFormulasKeepTheirUnits(t *testing.T) {
 	expect(h.restate("sum", Display{Unit: "W", Formula: &reading.Formula{Text: "($previous(sum) ?? 0) + p"}}, PastStatement{}), "")
 	h.send(`{"p": 7800}`)
 
-	expect(h.setUnit("p", "kW", 0, 0, ""), `formula "kilo", formula "sum". Give keepmq type channel --scale 0.001 if the devices send as before, or --past convert`)
+	expect(h.setUnit("p", "kW", 0, 0, ""), `formula "kilo", formula "sum". Give keepmq type channel --scale 0.001 if the devices send as before, or`)
 	expect(h.setUnit("p", "%", 0.5, 0, PastConvert), `from W to %, and the numbers in formula "kilo", formula "sum" cannot be converted`)
 	expect(h.setUnit("p", "kW", 0.001, 0, ""), "")
 	wantUnits("kilo", map[string]string{"p": "W"})

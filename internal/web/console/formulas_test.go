@@ -25,3 +25,18 @@ func TestFormulaPage(t *testing.T) {
 	f.post(t, "/devices/types/channels", url.Values{"org": {org}, "type": {"sensor"}, "channel": {"hot"}, "label": {"Hot"}}).is(t, http.StatusSeeOther)
 	f.do(t, "GET", "/devices/types/channels?type=sensor&org="+org).is(t, 200).says(t, "Computed as").says(t, "&lt;b&gt;")
 }
+
+func TestSpareRowAndChangeOfUnit(t *testing.T) {
+	f := start(t)
+	f.signIn(t)
+	org := string(f.first.Org.ID)
+	save := func(past string, channels, units []string) url.Values {
+		return url.Values{"org": {org}, "type": {"sensor"}, "spare": {"last"}, "past": {past}, "channel": channels, "unit": units}
+	}
+	f.post(t, "/devices/types/channels", save("", []string{"power"}, []string{"W"})).is(t, 303)
+	f.post(t, "/devices/types/channels", save("", []string{"power", "power"}, []string{"W", ""})).says(t, "has settings already")
+	f.post(t, "/devices/types/formula", url.Values{"org": {org}, "type": {"sensor"}, "channel": {"high"}, "formula": {"power > 1500"}})
+	f.post(t, "/devices/types/channels", save("", []string{"power", ""}, []string{"kW", ""})).says(t, "--scale 0.001")
+	f.post(t, "/devices/types/channels", save("convert", []string{"power", ""}, []string{"kW", ""})).is(t, 303)
+	f.do(t, "GET", "/devices/types/channels?type=sensor&org="+org).is(t, 200).says(t, "with power in W")
+}
