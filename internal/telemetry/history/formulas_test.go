@@ -273,7 +273,8 @@ func TestBackfillReplacesOnlyWhatItCanCompute(t *testing.T) {
 	h.want("b", "x", 2)
 	h.backfillDays("x", int(replaced.Days), true)
 	h.want("b", "x", 3)
-	h.define("sent", "($previous(sent) ?? 0) + n")
+	takenOver := map[string]Display{"sent": {Formula: &reading.Formula{Text: "($previous(sent) ?? 0) + n"}}}
+	require.OK(t, h.SetTypeDisplaysWithPast(t.Context(), h.root, recordedOrg, "meter", takenOver, PastStatement{TakeOver: true}))
 	if job := h.backfill("sent"); job.Continued != 2 {
 		t.Errorf("%+v", job)
 	}
