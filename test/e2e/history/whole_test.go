@@ -39,9 +39,11 @@ func TestMoveKeepsAggregatesAndUnits(t *testing.T) {
 		require.OK(t, err)
 		return string(out)
 	}
+	// The figure of a step that is still running changes by the moment.
+	period := " --since " + time.Now().AddDate(0, 0, -50).Format(time.DateOnly) + " --until " + time.Now().Add(-time.Hour).Format(time.RFC3339)
 	for _, line := range []string{
-		"history show", "history export sensor-1", "history query sensor-1 energy --since 50d --step 5m",
-		"history query sensor-1 energy --since 50d --step 1h", "history query sensor-1 energy --since 50d --step 1d",
+		"history show", "history export sensor-1", "history query sensor-1 energy --step 5m" + period,
+		"history query sensor-1 energy --step 1h" + period, "history query sensor-1 energy --step 1d" + period,
 	} {
 		if original, moved := output(line+" --org "+d.Org), output(line+" --org copy01"); moved != original {
 			t.Errorf("%s differs after the move:\n%.600s\nwas:\n%.600s", line, moved, original)
