@@ -161,7 +161,7 @@ func (m *measurement) addDevice(name tsdb.Name) {
 	}
 	for _, f := range u.Findings {
 		m.found[f.Kind].add(name.Source, f.At)
-		if f.Kind == figure.NoCounter || f.Kind == figure.NoAmount {
+		if f.Kind.AsksForKind() {
 			m.contradicted = name
 		}
 	}

@@ -193,7 +193,8 @@ func (l *loader) fillPoints(ctx context.Context, c *Content, line *Line) error {
 		}
 		coveredTo = f.To
 		p, exists := line.pointOf(f)
-		if !exists || f.Between && !line.Stepped { // a line between two readings needs no points of its own
+		isListed := (l.download || c.Step != "") && line.Steps.Length >= figure.ListedFrom
+		if !exists || f.Between && !line.Stepped && !isListed { // a line between two readings needs no points of its own
 			return
 		}
 		if n := len(line.Points); n > 0 && line.Points[n-1].Time >= coveredFrom {

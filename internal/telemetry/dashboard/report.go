@@ -237,6 +237,8 @@ func (r *reporter) readPanel(ctx context.Context, p Panel) (*draft, error) {
 	case c.Consumption != nil:
 		d.Figures, d.table = c.Consumption.figures(r.numbers, days), c.Consumption.table(slices.Clone(d.Notes))
 		return d, nil
+	case c.Contradicted.Channel != "":
+		d.Figures = []Figure{{"All devices", "not counted; see the note"}}
 	case p.Kind == KindConsumption:
 		d.Figures = []Figure{{"All devices", noReadings}}
 		return d, nil

@@ -341,3 +341,11 @@ func TestADaysSumAgreesWithItsHours(t *testing.T) {
 	c := w.during(judged, Panel{Kind: KindSeries, Step: Day, Sources: []PanelSource{{Channel: "w", Combine: Sum}}})
 	w.equal([]any{means(c.Lines[0]), c.Lines[0].Covered, c.PastNotes}, "[[1100 2100] [0.75 1 1] [at times the sum lacks up to 1 of 2 devices, which were silent]]")
 }
+
+func TestEqualAmountsAreNoIdleMeter(t *testing.T) {
+	t.Parallel()
+	w, name := newWorld(t), tsdb.Name{Source: "fridge:cold-2", Channel: "kwh"}
+	w.report(rand.New(rand.NewPCG(135, 3)), name, slices.Repeat(process{0.25}, simulatedDays*daySeconds), onTimer(900), [2]int{})
+	c := w.during(judged, Panel{Kind: KindConsumption, Step: Day, Sources: []PanelSource{{Channel: "kwh"}}})
+	w.equal([]any{c.Consumption.Doubtful, c.PastNotes}, fmt.Sprint([]any{[]bool{true, true, true}, []string{figure.NoChange.Note(name.Source)}}))
+}

@@ -15,8 +15,11 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// describedReadings is how many of a channel's latest numbers an assumption is made from.
-const describedReadings = 200
+// An assumption is made from so many of a channel's latest numbers, and of its latest hours.
+const (
+	describedReadings = 200
+	describedHours    = 7 * 24
+)
 
 // A Description says what a channel is: its kind, its unit, and how long a value holds.
 type Description struct {
@@ -54,16 +57,21 @@ func (d Description) IsOnChange() bool { return d.Reports == reading.OnChange }
 func Describe(ctx context.Context, c history.Channel, display history.Display) (d Description, err error) {
 	d = Stated(display.Meaning, display.Unit)
 	var last tsdb.Point
-	var numbers []tsdb.Point
+	var numbers, hours []tsdb.Point
 	err = c.Read(ctx, func(v tsdb.View) (err error) {
 		if last, _, err = v.Last(); err != nil {
 			return err
 		}
 		numbers, err = v.Aggregate(rhythm.Forever, rhythm.Forever, tsdb.Grid{Step: 1, Before: describedReadings}, describedReadings)
+		if err != nil || d.Kind != "" || len(numbers) == 0 || unit.IsMomentary(d.Unit) {
+			return err
+		}
+		end := numbers[len(numbers)-1].Time + 1
+		hours, err = v.Aggregate(end-describedHours*time.Hour.Milliseconds(), end, tsdb.Grid{Step: time.Hour.Milliseconds()}, 2*describedHours)
 		return err
 	})
 	if d.Kind == "" {
-		d.Kind, d.KindAssumed = assumeKind(display, last, numbers), true
+		d.Kind, d.KindAssumed = assumeKind(display, last, numbers, hours), true
 	}
 	if d.Reports == "" && len(numbers) > 1 && d.Kind != reading.KindEvent {
 		d.assumeReports(tsdb.RhythmOf(numbers))
@@ -72,7 +80,7 @@ func Describe(ctx context.Context, c history.Channel, display history.Display) (
 	return d, err
 }
 
-func assumeKind(display history.Display, last tsdb.Point, numbers []tsdb.Point) reading.Kind {
+func assumeKind(display history.Display, last tsdb.Point, numbers, hours []tsdb.Point) reading.Kind {
 	isAmount := func(p tsdb.Point) bool { return p.Sum != 0 && p.Sum != 1 }
 	switch {
 	case len(display.States) > 0:
@@ -81,10 +89,26 @@ func assumeKind(display history.Display, last tsdb.Point, numbers []tsdb.Point) 
 		return reading.KindText
 	case display.Unit == "" && len(numbers) > 0 && !slices.ContainsFunc(numbers, isAmount):
 		return reading.KindState
-	case unit.IsEnergy(display.Unit) && movesOf(numbers).countUp():
+	case unit.IsEnergy(display.Unit) && movesOf(numbers).countUp(), risesForDays(hours):
 		return reading.KindCounter
 	}
 	return reading.KindNumber
+}
+
+// risesForDays reports whether some hourly aggregates cover a day or more, and never fall other than to about 0.
+func risesForDays(hours []tsdb.Point) bool {
+	rises, resets := 0, 0
+	for i := 1; i < len(hours); i++ {
+		switch earlier, later := &hours[i-1], &hours[i]; {
+		case later.Min < 0, later.Min < earlier.Max && later.Min > earlier.Max/10 && earlier.Min > earlier.Max/10:
+			return false
+		case later.Min < earlier.Max:
+			resets++
+		case later.Max > earlier.Max:
+			rises++
+		}
+	}
+	return rises >= 6 && 3*resets <= rises && hours[len(hours)-1].Time-hours[0].Time >= oneDay.Milliseconds()
 }
 
 // assumeReports takes the habit that most of the readings show.
@@ -203,6 +227,12 @@ func (m *moves) add(earlier, later float64) {
 func (m moves) goUpAndDown() bool {
 	const fewestFalls = 6
 	return m.falls >= fewestFalls && 3*m.falls >= m.rises && m.fell >= m.risen/4 && m.fell >= m.largest/4
+}
+
+// standStill reports whether the readings all have one small value. Those may be equal amounts, and not a meter that counts nothing.
+func (m moves) standStill(readings int) bool {
+	const fewest, largestAmount = 8, 1000
+	return readings >= fewest && m.rises+m.falls == 0 && m.largest > 0 && m.largest < largestAmount
 }
 
 // countUp reports whether the readings look like those of a counter, which may have been reset.

@@ -150,13 +150,16 @@ func (q Query) grid() (tsdb.Grid, error) {
 	return grid, nil
 }
 
-// Of returns the figure of each step in which a channel has readings, or is quiet on purpose.
+// ListedFrom is the length of a step from which a list of figures also has those that are Between.
+const ListedFrom = time.Hour
+
+// Of returns the figure of each step in which a channel has a value.
 func Of(ctx context.Context, c history.Channel, d Description, q Query, now time.Time) (all []Figure, _ error) {
 	grid, err := q.grid()
 	if err != nil {
 		return nil, err
 	}
-	r := Reader{Description: d, Now: now.UnixMilli(), Detail: WeighedReadings}
+	r := Reader{Description: d, Now: now.UnixMilli(), Detail: WeighedReadings, Dense: q.Step == 0 || q.Step >= ListedFrom}
 	points, err := c.Aggregate(ctx, q.From.UnixMilli(), q.To.UnixMilli(), r.Grid(grid))
 	if err != nil {
 		return nil, err

@@ -3,6 +3,7 @@ package figure
 import (
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -223,9 +224,14 @@ func (m *Meter) countInDetail(all Meters, name tsdb.Name, points []tsdb.Point, s
 	var spans []timeSpan
 	for _, part := range splitByUnit(points, all.Changes, name.Source) {
 		m.counter.read(part, step)
-		if !m.AllResets && movesOf(part).goUpAndDown() {
+		moves := movesOf(part)
+		if !m.AllResets && moves.goUpAndDown() {
 			m.contradict(NoCounter)
 			return
+		}
+		if d, _ := all.Describe(name.Source); d.Kind == "" && !m.AllResets && moves.standStill(len(part)) && !slices.ContainsFunc(part, hasZero) {
+			m.markDoubtful(m.From(), m.To())
+			m.Findings = append(m.Findings, Finding{Kind: NoChange})
 		}
 		m.counter.applyExchanges(all.Exchanges[name.Source])
 		m.countSamples(all, name)
@@ -233,6 +239,8 @@ func (m *Meter) countInDetail(all Meters, name tsdb.Name, points []tsdb.Point, s
 	}
 	m.finish(all, name, spans)
 }
+
+func hasZero(p tsdb.Point) bool { return p.Min == 0 }
 
 // contradict gives up on a device whose readings do not fit its kind.
 func (m *Meter) contradict(kind FindingKind) {

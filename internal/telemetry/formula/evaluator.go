@@ -271,6 +271,8 @@ func (e *Evaluator) Input(i int) (any, error) {
 		return e.lacking(in, Missing)
 	case e.isStale(in, s, span):
 		return e.lacking(in, Stale)
+	case in.Access != jsonata.Since && e.hasFaded(in, s, span):
+		return 0.0, nil
 	case in.Access != jsonata.Since:
 		return converted(valueOf(s), in.conversion), nil
 	case e.formula.accumulates && in.index != e.formula.output && !e.has(in.index):
@@ -294,6 +296,15 @@ func (e *Evaluator) isStale(in *input, s Sample, span int64) bool {
 		return span > max(rhythm.MissedReports*h.Grace, shortestAge) || h.Habit == rhythm.OnChange && span > rhythm.UnknownSilence
 	}
 	return span > h.Silence
+}
+
+// hasFaded reports whether an input counts as 0 by now, as the power of a solar inverter does after its last reading of the day.
+func (e *Evaluator) hasFaded(in *input, s Sample, span int64) bool {
+	if !in.adapts || span <= rhythm.MinSilence || s.Number <= 0 {
+		return false
+	}
+	h := s.hold(in.stated, e.now[in.index])
+	return h.Fades && span >= h.Grace
 }
 
 // isQueued reports whether the time since a sample reflects only when messages arrived. After an outage, the first message

@@ -53,7 +53,7 @@ func (s *Service) currentMeanings(ctx context.Context, org auth.OrgID) (*reading
 }
 
 func readMeanings(ctx context.Context, tx *store.Tx, org auth.OrgID) (reading.TypeMeanings, error) {
-	all := reading.TypeMeanings{}
+	displays := map[string]map[string]Display{} // by type and channel
 	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
 		var typ, channel, text string
 		if err := rows.Scan(&typ, &channel, &text); err != nil {
@@ -63,16 +63,18 @@ func readMeanings(ctx context.Context, tx *store.Tx, org auth.OrgID) (reading.Ty
 		if err := json.Unmarshal([]byte(text), &d); err != nil {
 			return err
 		}
-		m := d.forRecording()
-		if m == nil {
-			return nil
+		if displays[typ] == nil {
+			displays[typ] = map[string]Display{}
 		}
-		if all[typ] == nil {
-			all[typ] = reading.Meanings{}
-		}
-		all[typ][channel] = m
+		displays[typ][channel] = d
 		return nil
 	}, `SELECT type, channel, display FROM channel_display WHERE org = $1`, org)
+	all := reading.TypeMeanings{}
+	for typ, ofType := range displays {
+		if meanings := meaningsOf(ofType); len(meanings) > 0 {
+			all[typ] = meanings
+		}
+	}
 	return all, errs.While("read the meanings of channels", err)
 }
 
@@ -91,8 +93,8 @@ func (d Display) forRecording() *reading.Meaning {
 
 func meaningsOf(displays map[string]Display) reading.Meanings {
 	all := reading.Meanings{}
-	for channel, d := range displays {
-		if m := d.forRecording(); m != nil {
+	for channel := range displays {
+		if m := displayOf(displays, channel).forRecording(); m != nil {
 			all[channel] = m
 		}
 	}

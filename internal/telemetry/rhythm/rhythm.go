@@ -39,6 +39,8 @@ const (
 	fewRepeats = 2
 	// A value is low if it is at most the largest nearby value divided by lowDivisor.
 	lowDivisor = 8
+	// Likewise, it is that of a device on standby.
+	standbyDivisor = 50
 )
 
 // A Statement has what a channel's description says about its readings. The zero value says nothing.
@@ -218,22 +220,60 @@ func (n neighbours) assume(s Statement) Hold {
 	default:
 		h.Silence = max(MissedReports*h.Interval, UnknownSilence)
 	}
-	if s.NeverRests || s.Amounts || !e.isLow(last) {
+	if h.Habit != OnTimer || len(n.after) > 0 && n.after[0].Pause <= max(MissedReports*e.median, MinSilence) {
+		h.Rest = last.Value == 0 && n.mayRest(s, e)
+		if h.Rest {
+			h.Silence = Forever
+		}
 		return h
 	}
+	return n.excuse(s, e, h)
+}
+
+// mayRest reports whether a device may be one that is quiet at 0.
+func (n neighbours) mayRest(s Statement, e evidence) bool {
 	isZero := func(r Reading) bool { return r.Value == 0 }
-	isLong := len(n.after) == 0 || n.after[0].Pause > max(MissedReports*e.median, MinSilence)
+	return !s.NeverRests && !s.Amounts && !e.negative && e.largest > 0 && !n.before[len(n.before)-1].IsText && !n.keepsReporting(isZero, e.median)
+}
+
+// excuse returns the Hold before a timer's long gap. That is a silence, unless the values show why there was nothing to report.
+func (n neighbours) excuse(s Statement, e evidence, h Hold) Hold {
+	last, mayRest := n.before[len(n.before)-1], n.mayRest(s, e)
+	hasSwitched := mayRest && e.isLow(last) && !n.keepsReporting(e.isLow, e.median)
 	switch {
-	case n.keepsReporting(isZero, e.median):
-	case last.Value == 0:
+	case mayRest && last.Value == 0:
 		h.Rest, h.Silence = true, Forever
-	case !isLong || h.Habit != OnTimer:
-	case n.fades(e):
+	case mayRest && n.fades(e):
 		h.Rest, h.Fades, h.Silence = true, true, max(h.Silence, day)
-	case !n.keepsReporting(e.isLow, e.median) && slices.ContainsFunc(n.before, func(r Reading) bool { return !e.isLow(r) }):
-		h.Rest, h.Silence = true, max(h.Silence, day) // it has switched to standby
+	case hasSwitched && last.Value <= e.largest/standbyDivisor:
+		h.Rest, h.Silence = true, max(h.Silence, day)
+	case !s.Amounts && n.hasDeadband(e):
+		h.Habit, h.Silence = OnChange, max(h.Silence, day)
+	case hasSwitched: // a meter may report less often without a load
+		h.Silence = max(h.Silence, UnknownSilence)
 	}
 	return h
+}
+
+// hasDeadband reports whether the device reports only changes of some least size, and the gap ends with no more than such a change.
+func (n neighbours) hasDeadband(e evidence) bool {
+	// A slow timer with an outage looks the same if its value happens to return, as sunshine does in the afternoon.
+	const fewest, longestBurst = 8, 15_000
+	isSlowTimer := e.median > longestBurst && e.pauses-e.regular <= fewRepeats+1
+	if len(n.after) == 0 || e.repeats > 0 || e.pauses < fewest || isSlowTimer {
+		return false
+	}
+	var space [2*Nearby + 1]float64
+	changes, acrossGap := space[:0], 0.0
+	n.pairs(func(earlier, later Reading, isGap bool) {
+		changes = append(changes, math.Abs(later.Value-earlier.Value))
+		if isGap {
+			acrossGap = changes[len(changes)-1]
+		}
+	})
+	slices.Sort(changes)
+	usual := changes[len(changes)/2]
+	return changes[0] >= usual/4 && acrossGap <= 2*usual
 }
 
 // keepsReporting reports whether the device goes on at its usual pace while it has values of some sort.
@@ -254,7 +294,15 @@ func (n neighbours) keepsReporting(isOfSort func(Reading) bool, usual int64) boo
 // inverter that sleeps at night.
 func (n neighbours) fades(e evidence) bool {
 	const fewest = 4
-	if len(n.before) < fewest || len(n.after) > 0 && !e.isLow(n.after[0]) {
+	if len(n.before) < fewest {
+		return false
+	}
+	// nearsZero reports whether a value is low, or would be 0 after one more step like that from its neighbour.
+	nearsZero := func(r, neighbour Reading) bool { return e.isLow(r) || r.Value <= 1.5*(neighbour.Value-r.Value) }
+	switch {
+	case !nearsZero(n.before[len(n.before)-1], n.before[len(n.before)-2]):
+		return false
+	case len(n.after) == 1 && n.after[0].Value > e.largest/2, len(n.after) > 1 && !nearsZero(n.after[0], n.after[1]):
 		return false
 	}
 	gradual := true

@@ -120,8 +120,10 @@ func figuresOf(ctx context.Context, c history.Channel, q figure.Query, in *InFig
 	if err != nil {
 		return nil, err
 	}
-	if in.Figure == "sum" && d.Kind == reading.KindCounter {
-		return nil, errs.E(errs.Invalid, "%s is a counter, so the sum of its readings means nothing; ask for the figure consumption", reading.QuoteChannel(c.Channel))
+	if in.Figure == "sum" {
+		if err := checkSummable(ctx, c); err != nil {
+			return nil, err
+		}
 	}
 	figures, err := figure.Of(ctx, c, d, q, time.Now())
 	items := make([]Reading, 0, len(figures))
@@ -142,6 +144,24 @@ func figuresOf(ctx context.Context, c history.Channel, q figure.Query, in *InFig
 	return items, err
 }
 
+// checkSummable refuses the sum of a counter, also of one that only its readings show.
+func checkSummable(ctx context.Context, c history.Channel) error {
+	display, err := c.Display(ctx)
+	if err != nil {
+		return err
+	}
+	d, err := figure.Describe(ctx, c, display)
+	switch name := reading.QuoteChannel(c.Channel); {
+	case err != nil:
+	case d.Kind == reading.KindCounter && !d.KindAssumed:
+		return errs.E(errs.Invalid, "%s is a counter, so the sum of its readings means nothing; ask for the figure consumption", name)
+	case d.Kind == reading.KindCounter || d.Suggested == reading.KindCounter:
+		return errs.E(errs.Conflict, "%s only rises, so it seems to be a counter, whose sum means nothing; give it the kind counter and ask for the "+
+			"figure consumption, or else give it the kind number", name)
+	}
+	return err
+}
+
 // partOf returns the share of a step that a figure covers, or nil if that is all of it.
 func partOf(covered float64) *float64 {
 	if !figure.IsPartial(covered) {
@@ -160,6 +180,9 @@ func (s *server) consumptionOf(ctx context.Context, r *history.Reader, c history
 		return nil, err
 	}
 	for _, f := range m.Findings {
+		if f.Kind == figure.NoCounter || f.Kind == figure.NoAmount {
+			return nil, errs.E(errs.Conflict, "%s", f.Kind.Note(c.Source))
+		}
 		subject := c.Source
 		if f.At != 0 {
 			subject += time.UnixMilli(f.At).UTC().Format(" (" + time.RFC3339 + ")")
