@@ -24,11 +24,12 @@ var timeLayouts = [...]string{
 
 // A Clock holds the state for a source whose times are wrong. The zero Clock knows nothing.
 //
-// Many devices send their uptime in milliseconds as a timestamp. On the 20th day, that looks like
-// a time in seconds within the last year. A Clock recognises it as the same counter.
+// Many devices send their uptime in milliseconds as a timestamp. From the 12th day to the 21st, that looks
+// like a time in seconds since 2001. A Clock recognises it as the same counter.
 type Clock struct {
 	count   float64 // the last number that was not a plausible time
 	arrived int64   // Unix milliseconds
+	unsure  bool    // count was kept as a time of more than a year ago, but may be an uptime
 }
 
 // maxClocks bounds the sources that Clocks remembers, to about 100 MB.
@@ -73,12 +74,19 @@ func (c *Clocks) remember(key uint64, clock Clock) {
 // because messages wait in devices.
 const maxUptimeLead = time.Hour
 
+// minPaceMillis is how long a counter must be watched to see whether it keeps pace with the server's clock.
+const minPaceMillis = 2000
+
 // continues reports whether a number is the clock's count of milliseconds or microseconds, later on.
 func (c Clock) continues(count float64, arrived time.Time) bool {
 	if c.arrived == 0 || count < c.count {
 		return false
 	}
 	step, elapsed := count-c.count, float64(arrived.UnixMilli()-c.arrived)
+	if c.unsure { // an upload of old readings also has rising times, but does not keep pace
+		keepsPace := func(millis float64) bool { return math.Abs(millis-elapsed) <= elapsed/10 }
+		return elapsed >= minPaceMillis && (keepsPace(step) || keepsPace(step/1000))
+	}
 	inMilliseconds := step <= elapsed+float64(maxUptimeLead.Milliseconds())
 	inMicroseconds := math.Abs(step/1000-elapsed) <= 5000
 	return inMilliseconds || inMicroseconds
@@ -92,19 +100,44 @@ func (e *Event) plausible(field string, t time.Time, count float64) time.Time {
 	case off.Abs() <= MaxAhead:
 		e.Clock = Clock{}
 		return t
-	case off > MaxAhead || off < -MaxBehind:
+	case off > MaxAhead || t.Unix() < smallestTime:
 		if !math.IsNaN(count) {
-			e.Clock = Clock{count, e.arrived.UnixMilli()}
+			e.Clock = Clock{count: count, arrived: e.arrived.UnixMilli()}
 		}
-		e.problem("clock", 0, "The field %s says %s, more than 10 minutes ahead or a year behind. Readings are recorded at their time of arrival. Set the device's clock, or rename the field.",
-			QuoteChannel(field), t.UTC().Format(time.RFC3339))
+		e.problem("clock", 0, "The field %s says %s, more than 10 minutes ahead or before September 2001. Readings are recorded at their time of arrival. "+
+			"Set the device's clock.%s", QuoteChannel(field), t.UTC().Format(time.RFC3339), e.noTimeRemedy(field))
 	case e.Clock.continues(count, e.arrived):
-		e.problem("clock", 0, "The field %s counts from the device's start. Readings are recorded at their time of arrival. Send the time since 1970, or rename the field.",
-			QuoteChannel(field))
+		if off < -MaxBehind {
+			e.Clock = Clock{count: count, arrived: e.arrived.UnixMilli()}
+		}
+		e.problem("clock", 0, "The field %s counts from the device's start. Readings are recorded at their time of arrival. Send the time since 1970.%s",
+			QuoteChannel(field), e.noTimeRemedy(field))
+	case off < -MaxBehind:
+		watching := e.Clock.unsure && e.arrived.UnixMilli()-e.Clock.arrived < minPaceMillis
+		if !watching && !math.IsNaN(count) {
+			e.Clock = Clock{count: count, arrived: e.arrived.UnixMilli(), unsure: true}
+		}
+		e.problem("old time", 0, "The field %s says %s, more than a year ago. Readings are recorded at that time. If it is wrong, set the device's clock.%s",
+			QuoteChannel(field), t.UTC().Format(time.RFC3339), e.noTimeRemedy(field))
+		return t
 	default:
 		return t
 	}
 	return time.Time{}
+}
+
+// noTimeRemedy returns a sentence on how to have a field that was taken for the time recorded as a channel, or "".
+func (e *Event) noTimeRemedy(field string) string {
+	if e.typ == "" || field != e.guessedTime {
+		return ""
+	}
+	return " To record the field as a channel, and use the time of arrival, run: " + e.command(field, "--kind", string(e.guessedKind))
+}
+
+// isStatedChannel reports whether the type states the kind of a field, which is then not taken for the time.
+func (e *Event) isStatedChannel(field string) bool {
+	m := e.meanings[field]
+	return m != nil && (m.Kind != "" || m.IsNumeric())
 }
 
 // Plausible reports whether t, which ParseTime read from v, can be the time of a message
@@ -121,7 +154,7 @@ func (e *Event) takeTime(fields map[string]any) time.Time {
 	if holder, name := FindPath(fields, e.timeField); holder != nil {
 		return e.takeChosenTime(holder, name)
 	}
-	field, t := timeIn(fields)
+	field, t := e.timeIn(fields)
 	if e.timeField == NoTimeField {
 		if field != "" {
 			delete(fields, field)
@@ -139,6 +172,15 @@ func (e *Event) takeTime(fields map[string]any) time.Time {
 		return time.Time{} // a decoder's field of that name, such as a number of minutes
 	}
 	delete(fields, field)
+	return e.plausibleGuess(field, t, count)
+}
+
+// plausibleGuess is plausible for a field that is taken for the time because of its name.
+func (e *Event) plausibleGuess(field string, t time.Time, count float64) time.Time {
+	e.guessedTime, e.guessedKind = field, KindNumber
+	if math.IsNaN(count) {
+		e.guessedKind = KindText
+	}
 	return e.plausible(field, t, count)
 }
 
@@ -167,15 +209,15 @@ func (e *Event) takeChosenTime(holder map[string]any, name string) time.Time {
 }
 
 // timeIn returns the field that holds an event's time, or "".
-func timeIn(fields map[string]any) (string, time.Time) {
+func (e *Event) timeIn(fields map[string]any) (string, time.Time) {
 	for _, name := range timeFields {
-		if t, ok := ParseTime(fields[name]); ok {
+		if t, ok := ParseTime(fields[name]); ok && !e.isStatedChannel(name) {
 			return name, t
 		}
 	}
 	var others []string
 	for name, v := range fields {
-		if isTimeField(name, v) {
+		if isTimeField(name, v) && !e.isStatedChannel(name) {
 			others = append(others, name)
 		}
 	}
@@ -211,7 +253,7 @@ func (e *Event) lacksTime(v any) bool {
 		return false
 	}
 	for name, value := range fields {
-		if isTimeField(name, value) {
+		if isTimeField(name, value) && !e.isStatedChannel(name) {
 			return false
 		}
 	}

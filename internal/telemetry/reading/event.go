@@ -27,8 +27,9 @@ const (
 	MaxName   = 200 // bytes of a channel's name
 	MaxText   = 100 // bytes of a text
 	MaxNumber = 1e100
-	// MaxAhead and MaxBehind bound how far an event's time may be from its arrival.
-	MaxAhead  = 10 * time.Minute
+	// MaxAhead bounds how far an event's time may be ahead of its arrival.
+	MaxAhead = 10 * time.Minute
+	// MaxBehind is the age from which a time is doubted. It is kept all the same.
 	MaxBehind = 365 * 24 * time.Hour
 
 	maxValues = 20_000 // of one event
@@ -97,6 +98,9 @@ type Event struct {
 	meanings  Meanings
 	decoder   Decoder
 	arrived   time.Time
+
+	guessedTime string // the field that was taken for the time because of its name
+	guessedKind Kind   // which that field would have as a channel
 }
 
 // A Problem is a way in which a message could not be recorded as it was sent.

@@ -97,6 +97,8 @@ var events = [][2]string{
 	{`{"Time":35,"a":1}`, `Time=35 a=1`},
 	{`[{"Time":35},{"Time":36}]`, `status[0].Time=35 status[1].Time=36`},
 	{`[{"ts":12,"a":1},{"ts":13,"a":1},{"ts":-1e300,"a":2}]`, `a=1 a=1 a=2 !clock:0`},
+	{`{"ts":1600000000,"a":1}`, `a=1@27777h48m20s !old time:0`},
+	{`{"ts":999999999,"a":1}`, `a=1 !clock:0`},
 	{`{"Time":"1970-01-01T00:00:05Z","a":1}`, `a=1 !clock:0`},
 	{`{"time":"2106-02-07T06:28:16Z","a":1}`, `a=1 !clock:0`},
 
@@ -151,14 +153,57 @@ func TestUptimeIsNeverATime(t *testing.T) {
 	for _, unit := range []time.Duration{time.Millisecond, time.Microsecond} {
 		var clock Clock
 		const every = 20_000 // units
-		for count := int64(1_600_000_000); count < 1_800_000_000; count += every {
-			now := arrived.Add(time.Duration(count-1_600_000_000) * unit)
+		for count := int64(990_000_000); count < 1_800_000_000; count += every {
+			now := arrived.Add(time.Duration(count-990_000_000) * unit)
 			e := ParseEvent(Message{Payload: fmt.Appendf(nil, `{"timestamp":%d,"a":1}`, count), Arrived: now, Clock: clock})
 			clock = e.Clock
 			if at := e.Values[0].Time; at != 0 && now.Sub(time.UnixMilli(at)) > MaxAhead {
 				t.Fatalf("an uptime of %d × %v is recorded at %v", count, unit, time.UnixMilli(at))
 			}
 		}
+	}
+}
+
+// A server that starts on a device's 15th day has no earlier count to compare with.
+func TestUptimeAndOldUploadAreToldApart(t *testing.T) {
+	for name, c := range map[string]struct {
+		step  int64
+		pause time.Duration
+		kept  int
+	}{
+		"uptime":      {10_000, 10 * time.Second, 1},
+		"quick":       {500, 500 * time.Millisecond, 4},
+		"upload":      {900, 5 * time.Millisecond, 1000},
+		"slow upload": {60, 3 * time.Second, 1000},
+		"wrong clock": {10, 10 * time.Second, 1000},
+	} {
+		var clocks Clocks
+		kept := 0
+		for i := range int64(1000) {
+			m := Message{Payload: fmt.Appendf(nil, `{"ts":%d,"a":1}`, 1_300_000_000+i*c.step), Arrived: arrived.Add(time.Duration(i) * c.pause)}
+			if clocks.Parse("d", m).Values[0].Time != 0 {
+				kept++
+			}
+		}
+		if kept != c.kept {
+			t.Errorf("%s: %d times are kept, want %d", name, kept, c.kept)
+		}
+	}
+}
+
+func TestStatedKindIsNoTime(t *testing.T) {
+	meanings := Meanings{"time": {Kind: KindNumber}}
+	for payload, want := range map[string]string{
+		`{"state":"run","time":45}`:         `state="run" time=45`,
+		`{"d":{"time":45},"ts":1700000090}`: `time=45@10s`,
+		`{"time":1600000000,"a":[1]}`:       `a[0]=1 time=1600000000`,
+	} {
+		if got := describe(parseWith(meanings, payload)); got != want {
+			t.Errorf("%s:\n got %s\nwant %s", payload, got, want)
+		}
+	}
+	if p := parseWith(nil, `{"time":45}`).Problems["clock"]; !strings.HasSuffix(p.Text, "run: keepmq type channel meter time --kind number") {
+		t.Errorf("the alert is %q", p.Text)
 	}
 }
 
@@ -195,7 +240,7 @@ func FuzzEvent(f *testing.F) {
 			m.Format = "cbor"
 		}
 		for _, v := range ParseEvent(m).Values {
-			late := v.Time != 0 && arrived.Sub(time.UnixMilli(v.Time)).Abs() > MaxBehind+time.Second
+			late := v.Time != 0 && (v.Time < smallestTime*1000 || time.UnixMilli(v.Time).Sub(arrived) > MaxAhead)
 			if v.Check() != nil || late || v.Nanos < 0 || v.Nanos > 999_999 {
 				t.Errorf("%+v cannot be stored", v)
 			}

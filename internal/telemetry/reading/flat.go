@@ -83,10 +83,10 @@ func (e *Event) addFlat(text []byte) bool {
 	if r.time.name != nil {
 		count := r.time.value()
 		t, ok := ParseTime(count)
-		if !ok {
+		if !ok || e.isStatedChannel(r.time.name.text) {
 			return false
 		}
-		at = e.plausible(r.time.name.text, t, countOf(count))
+		at = e.plausibleGuess(r.time.name.text, t, countOf(count))
 	}
 	e.Values = slices.Grow(e.Values, len(r.fields))
 	var timed Value

@@ -113,8 +113,9 @@ func (e *Event) timeOfField(name string, at time.Time, earlier time.Duration) ti
 		return at
 	}
 	own := at.Add(-earlier)
-	if earlier < 0 || e.arrived.Sub(own) > MaxBehind {
-		e.problem("clock", 0, "The channel %s is later than its event, or more than a year behind. It is recorded at its time of arrival. Check earlier_ns.", QuoteChannel(name))
+	if earlier < 0 || own.Unix() < smallestTime {
+		e.problem("clock", 0, "The channel %s is later than its event, or from before September 2001. It is recorded at its time of arrival. "+
+			"Check earlier_ns.", QuoteChannel(name))
 		return time.Time{}
 	}
 	return own
