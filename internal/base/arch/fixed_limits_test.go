@@ -85,7 +85,7 @@ var fixedLimits = map[string]string{
 	"Templates of actions":                     "integration/forwarding: maxFilled",
 	"`%u` and `%c`":                            "iam/records: MaxRules MaxFilter MaxClientID",
 	"JSON bodies":                              "web/api: maxBody maxPaths maxDetails maxImportBatch maxTokens",
-	"Events in the history":                    "telemetry/reading: maxValues MaxName",
+	"Events in the history":                    "telemetry/reading: maxValues MaxName MaxText",
 	"Answers from other servers":               "notify/webhook: maxAnswer pki/ca/ocsp: MaxAnswer iam/oidc: maxAnswer",
 	"Revocation lists | 8":                     "iam/authorities: maxList largeList",
 	"History queries":                          "telemetry/history: MaxPoints",

@@ -40,7 +40,8 @@ func (r *timeReader) read(topic string, p payload, arrived time.Time) (t time.Ti
 		r.clocks[topic] = clock
 	}
 	if !plausible {
-		return time.Time{}, "the time in a message is an uptime, more than 10 minutes ahead or a year behind, so the time of arrival counts; set the device's clock, or time_field: none"
+		return time.Time{}, "the time in a message is an uptime, more than 10 minutes ahead or before September 2001, so the time of arrival counts; " +
+			"set the device's clock, or time_field: none"
 	}
 	return t, ""
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
 )
 
-// MaxText is how many bytes a text may have. It is the history's limit.
+// MaxText is how many bytes a text may have.
 const MaxText = 100
 
 // maxNames is how many states a point may name.

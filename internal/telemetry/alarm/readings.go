@@ -159,8 +159,9 @@ func (r *Rule) quote(display history.Display, p tsdb.Point) string {
 		if name, named := display.States[reading.PlainText(p.Text)]; named {
 			return name
 		}
-		return safetext.Quote(display.Text(p))
+		return safetext.Quote(safetext.Bytes(display.Text(p), reading.MaxLine))
 	}
+	p.Residue = reading.WithoutSpelling(p.Sum, p.Residue) // as in the alarm's notice
 	for decimals := 1; decimals <= maxDecimals; decimals++ {
 		number := strings.ReplaceAll(display.Number(p.Mean()), ",", "")
 		rounded, err := strconv.ParseFloat(number, 64)

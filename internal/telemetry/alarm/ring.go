@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -236,9 +237,9 @@ func readLineages(ctx context.Context, tx *store.Tx, org auth.OrgID, sources []s
 func (a Alarm) notice(channel, condition string, x *tsdb.Reading) alert.AlarmNotice {
 	n := alert.AlarmNotice{ID: a.ID, Rule: a.Rule, Device: a.Source, Channel: channel, Condition: condition, Reason: a.Reason}
 	if x != nil && x.Text != "" {
-		n.Text = reading.PlainText(x.Text)
+		n.Text = safetext.Bytes(reading.PlainText(x.Text), reading.MaxLine)
 	} else if x != nil {
-		n.Value = json.Number(reading.FormatNumber(x.Value, x.Residue))
+		n.Value = json.Number(reading.FormatNumber(x.Value, reading.WithoutSpelling(x.Value, x.Residue)))
 	}
 	return n
 }

@@ -115,8 +115,8 @@ func (r Rule) check() error {
 	refuse(r.Source != "" && r.Where != "", "give either a device or where")
 	refuse(!safetext.IsLine(r.Type, 200) || !safetext.IsLine(r.Group, 200),
 		"the type or group must be one line of at most 200 characters")
-	refuse(len(r.Equals) > reading.MaxText || !safetext.IsLine(r.Equals, reading.MaxText),
-		fmt.Sprintf("equals must be one line of at most %d bytes, as the texts in the history are", reading.MaxText))
+	refuse(len(r.Equals) > reading.MaxLine || !safetext.IsLine(r.Equals, reading.MaxLine),
+		fmt.Sprintf("equals must be one line of at most %d bytes", reading.MaxLine))
 	refuse(!safetext.IsLine(r.Unit, history.MaxUnit), fmt.Sprintf("the unit must be one line of at most %d characters", history.MaxUnit))
 	refuse(r.Equals != "" && r.Hysteresis != 0, "equals takes no hysteresis")
 	if r.Above != nil && r.Below != nil {
@@ -214,5 +214,5 @@ func (r Rule) matches(x tsdb.Reading) bool {
 		return strings.EqualFold(strings.TrimSpace(x.Text), r.Equals)
 	}
 	value, residue, ok := r.equalsNumber()
-	return ok && x.Value == value && x.Residue == residue
+	return ok && x.Value == value && reading.WithoutSpelling(x.Value, x.Residue) == residue
 }

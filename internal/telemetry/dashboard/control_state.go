@@ -140,7 +140,7 @@ func (p Panel) positionOf(value string) string {
 func (p Panel) positionOfReading(last *tsdb.Point) string {
 	value := reading.PlainText(last.Text)
 	if last.Count > 0 {
-		value = reading.FormatNumber(last.Mean(), last.Residue)
+		value = reading.FormatNumber(last.Mean(), reading.WithoutSpelling(last.Mean(), last.Residue))
 	}
 	if position := p.positionOf(value); position != "" || p.Kind != KindSwitch {
 		return position

@@ -247,7 +247,7 @@ func (s *sheet) value(v Value) {
 		return
 	case p.Count == 0:
 		s.Text(reading.PlainText(p.Text))
-	case reading.IsLongInteger(p.Sum, p.Residue): // a spreadsheet would round it
+	case reading.IsLongInteger(p.Sum, p.Residue), v.Display.ShowsSpelling(*p): // a spreadsheet would change it
 		s.Text(reading.FormatNumber(p.Sum, p.Residue))
 	default:
 		s.Number(p.Mean())

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/rhythm"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -217,7 +216,7 @@ func (t *timeline) stateOf(p tsdb.Point) int {
 	state := State{Name: t.line.Display.Text(p)}
 	state.Idle = slices.Contains(idleWords, strings.ToLower(state.Name))
 	if p.Count > 0 {
-		_, hasName := t.line.Display.States[reading.FormatNumber(p.Mean(), p.Residue)]
+		_, hasName := t.line.Display.StateOf(p)
 		state.Level, state.Idle, state.isNumber = t.panel.Level(p.Mean()), p.Mean() == 0, !hasName
 		if len(t.panel.Thresholds) > 0 && !hasName {
 			state = State{Name: cmp.Or(state.Level, "normal"), Level: state.Level, Idle: state.Level == ""}

@@ -77,7 +77,8 @@ func (e *Evaluator) begin(p *Program, moment []tsdb.Reading) {
 	for i := range moment {
 		r := &moment[i]
 		if slot, read := p.slots[r.Channel]; read {
-			e.now[slot] = Sample{Time: r.Time, Nanos: r.Nanos, Residue: r.Residue, Exists: true, Number: r.Value, Text: r.Text}
+			residue := reading.WithoutSpelling(r.Value, r.Residue)
+			e.now[slot] = Sample{Time: r.Time, Nanos: r.Nanos, Residue: residue, Exists: true, Number: r.Value, Text: r.Text}
 		} else if slot, read := p.failures[r.Channel]; read && !e.now[slot].Exists {
 			e.now[slot].FailedAt = r.Time
 		}

@@ -52,7 +52,7 @@ type Sample struct {
 
 // SampleOf returns the sample of a stored reading.
 func SampleOf(p tsdb.Point) Sample {
-	return Sample{Time: p.Time, Nanos: p.Nanos, Residue: p.Residue, Exists: true, Number: p.Sum, Text: p.Text}
+	return Sample{Time: p.Time, Nanos: p.Nanos, Residue: reading.WithoutSpelling(p.Sum, p.Residue), Exists: true, Number: p.Sum, Text: p.Text}
 }
 
 // OrderOf returns the Order of a stored reading that arrived at some time. It leaves room for later messages of that millisecond.

@@ -19,6 +19,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/formula"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -344,7 +345,7 @@ func hasResult(stored []tsdb.Point, result formula.Result) bool {
 
 func indexOfResult(stored []tsdb.Point, result formula.Result) int {
 	return slices.IndexFunc(stored, func(p tsdb.Point) bool {
-		return result.Gap == nil && p.Sum == result.Number && p.Residue == result.Residue && p.Text == result.Text
+		return result.Gap == nil && p.Sum == result.Number && reading.WithoutSpelling(p.Sum, p.Residue) == result.Residue && p.Text == result.Text
 	})
 }
 

@@ -116,14 +116,31 @@ func (d Display) Parts(p tsdb.Point) (value, unit string) {
 		return text, ""
 	}
 	if len(d.States) > 0 {
-		if name, ok := d.States[reading.FormatNumber(p.Mean(), p.Residue)]; ok {
+		if name, ok := d.StateOf(p); ok {
 			return name, ""
 		}
+	}
+	if d.ShowsSpelling(p) {
+		return reading.FormatNumber(p.Sum, p.Residue), ""
 	}
 	if p.Count == 1 && reading.IsLongInteger(p.Sum, p.Residue) {
 		return groupDigits(reading.FormatNumber(p.Sum, p.Residue)), d.Unit
 	}
 	return d.Number(p.Mean()), d.Unit
+}
+
+// ShowsSpelling reports whether a number is shown as it was sent, as in 1.10 or 01234. With a unit or decimals, it is no version or code.
+func (d Display) ShowsSpelling(p tsdb.Point) bool {
+	return p.Count == 1 && reading.IsSpelled(p.Sum, p.Residue) && d.Decimals == nil && d.Unit == ""
+}
+
+// StateOf returns the name of a number, as it was written or else in its shortest form.
+func (d Display) StateOf(p tsdb.Point) (name string, ok bool) {
+	if name, ok := d.States[reading.FormatNumber(p.Mean(), p.Residue)]; ok {
+		return name, true
+	}
+	name, ok = d.States[reading.FormatNumber(p.Mean(), reading.WithoutSpelling(p.Mean(), p.Residue))]
+	return name, ok
 }
 
 // Number returns a number with the channel's precision, and without its unit.

@@ -126,7 +126,7 @@ type parquetRow struct {
 	Value   *float64 `parquet:"value,optional"`
 	Text    string   `parquet:"text,optional"`
 	Nanos   int32    `parquet:"nanos"`           // to be added to Time
-	Digits  string   `parquet:"digits,optional"` // of an integer that Value rounds
+	Digits  string   `parquet:"digits,optional"` // of an integer that Value rounds, or the number as it was sent
 }
 
 // parquetGroupRows is how many rows a Parquet export holds in memory.

@@ -144,7 +144,7 @@ func (x *conflictSearch) compareReadings(stored []tsdb.Point) {
 	differs := map[int32]bool{} // by nanosecond
 	for _, p := range stored {
 		sameTime := func(q tsdb.Point) bool { return q.Nanos == p.Nanos }
-		if slices.ContainsFunc(imported, sameTime) && !slices.Contains(imported, p) {
+		if slices.ContainsFunc(imported, sameTime) && !slices.ContainsFunc(imported, p.Same) {
 			differs[p.Nanos] = true
 		}
 	}
@@ -157,7 +157,7 @@ func (x *conflictSearch) compareReadings(stored []tsdb.Point) {
 			continue
 		}
 		x.outcomes[x.places[first+i]] = reading.Differs
-		if !slices.Contains(points, p) {
+		if !slices.ContainsFunc(points, p.Same) {
 			points = append(points, p)
 		}
 	}

@@ -266,7 +266,7 @@ func ParseTime(v any) (time.Time, bool) {
 		return t, true
 	}
 	text, ok := v.(string)
-	if !ok || len(text) > MaxText {
+	if !ok || len(text) > MaxLine {
 		return time.Time{}, false
 	}
 	text = strings.ToUpper(strings.TrimSpace(text))

@@ -193,7 +193,7 @@ func parseRow(cells []string, previous Row) (Row, error) {
 	case value == "'":
 		r.Text = EmptyText
 	case strings.ContainsAny(value[:1], "+-.0123456789"):
-		r.Number, r.Residue, _, err = ParseNumber(value)
+		r.Number, r.Residue, _, err = ParseSpelled(value)
 		if err != nil {
 			return Row{}, fmt.Errorf("%s is not a number; put an apostrophe before a text", safetext.Quote(safetext.Chars(value, 40)))
 		}

@@ -24,8 +24,9 @@ import (
 
 // Limits of a reading.
 const (
-	MaxName   = 200 // bytes of a channel's name
-	MaxText   = 100 // bytes of a text
+	MaxName   = 200  // bytes of a channel's name
+	MaxText   = 2000 // bytes of a text
+	MaxLine   = 100  // bytes of a text that is read as a number or a time, or that a setting names
 	MaxNumber = 1e100
 	// MaxAhead bounds how far an event's time may be ahead of its arrival.
 	MaxAhead = 10 * time.Minute
@@ -41,7 +42,7 @@ type Value struct {
 	Time    int64 // Unix milliseconds; 0 if the event has no usable time
 	Nanos   int32 // within that millisecond
 	Number  float64
-	Residue int16  // a 64-bit integer is exactly Number+Residue
+	Residue int16  // a 64-bit integer is exactly Number+Residue; for a smaller number, see IsSpelled
 	Boolean bool   // it was sent as true or false
 	Text    string // EmptyText if it has no characters
 }
@@ -169,7 +170,7 @@ func (e *Event) reportPayload(payload []byte) {
 		return
 	}
 	e.problem("format", 1, `A payload of %d bytes, which begins with %+q, is not understood. `+
-		`Send JSON such as {"celsius":21.5}, a value such as 21.5 or ON, a line of up to 100 bytes, SenML, CBOR or line protocol.`,
+		`Send JSON such as {"celsius":21.5}, a value such as 21.5 or ON, a line of up to 2,000 bytes, SenML, CBOR or line protocol.`,
 		len(payload), payload[:min(4, len(payload))])
 }
 
@@ -194,6 +195,9 @@ func (e *Event) parse(m Message) bool {
 		return true
 	}
 	if v, ok := e.decodeJSON(text); ok {
+		if isNumber(v) && hasSpelling(string(text)) { // a bare value has no quotes to put 1.10 in
+			v = string(text)
+		}
 		e.addDocument(v, nil)
 		return true
 	}
@@ -212,6 +216,12 @@ func (e *Event) parse(m Message) bool {
 	}
 	e.add(e.name, v, time.Time{})
 	return true
+}
+
+// hasSpelling reports whether a number is not written in its shortest form, and can be stored as it is written.
+func hasSpelling(text string) bool {
+	number, residue, _, _ := ParseSpelled(text)
+	return IsSpelled(number, residue) && NumberInText(text)
 }
 
 func (e *Event) problem(kind string, lost int, format string, a ...any) {
@@ -308,7 +318,7 @@ func (e *Event) add(name string, v any, at time.Time) {
 			e.fail(name, at)
 		}
 	}
-	x := Value{Channel: name}
+	x, unit := Value{Channel: name}, ""
 	switch v := v.(type) {
 	case map[string]any:
 		if !e.addList(name, v, at) {
@@ -335,11 +345,18 @@ func (e *Event) add(name string, v any, at time.Time) {
 		x.Number = v
 	case json.Number:
 		e.setNumber(&x, v)
+	case measured:
+		e.setNumber(&x, v.number)
+		unit = v.unit
 	case string:
 		if v == "" {
 			return // like null, it says that there is no value
 		}
-		e.setDeclaredText(&x, v)
+		if number, sent := measurementIn(v); sent != "" && !e.isDeclaredText(name) {
+			e.addMeasurement(name, number, sent, at)
+			return
+		}
+		e.setText(&x, v)
 	case verbatim:
 		x.Text = string(v)
 	default:
@@ -361,6 +378,7 @@ func (e *Event) add(name string, v any, at time.Time) {
 	}
 	x.setTime(at)
 	e.Values = append(e.Values, x)
+	e.setUnit(e.Values[len(e.Values)-1:], unit)
 }
 
 // addFields adds each field of an object as a channel.
@@ -395,30 +413,30 @@ func (e *Event) setNumber(x *Value, text json.Number) {
 	}
 }
 
-// setDeclaredText is setText, unless the decoder has declared a text.
-func (e *Event) setDeclaredText(x *Value, text string) {
-	if e.decoder != nil && e.decoder.IsText(strings.TrimPrefix(x.Channel, e.channel+".")) {
-		x.Text = text
-	} else {
-		e.setText(x, text)
-	}
+// isDeclaredText reports whether the decoder has declared a channel's field to be a text.
+func (e *Event) isDeclaredText(channel string) bool {
+	return e.decoder != nil && e.decoder.IsText(strings.TrimPrefix(channel, e.channel+"."))
 }
 
-// setText sets a number if the text is one, however it is padded or signed.
+// setText sets a number if the text is one, and can be written again as it was sent, apart from blanks.
 func (e *Event) setText(x *Value, text string) {
+	if e.isDeclaredText(x.Channel) {
+		x.Text = text
+		return
+	}
 	if !NumberInText(text) {
 		x.Text = text
 		e.guessNumber(x.Channel, text)
 		return
 	}
-	number, residue, exact, err := ParseNumber(strings.ReplaceAll(strings.TrimSpace(text), " ", ""))
+	number, residue, same, err := ParseSpelled(strings.ReplaceAll(strings.TrimSpace(text), " ", ""))
 	switch {
-	case err != nil: // "-nan", or too large
+	case err != nil, math.IsNaN(number), math.IsInf(number, 0): // such as "-nan", or too large
 		x.Number = math.NaN()
-	case !exact: // an identifier, such as that of a SIM card
-		x.Text = text
-	default:
+	case same:
 		x.Number, x.Residue = number, residue
+	default: // an identifier, such as that of a SIM card
+		x.Text = text
 	}
 }
 

@@ -80,8 +80,8 @@ func (e *Event) guessNumber(channel, text string) {
 		return
 	}
 	if unit := unitInText(text); unit != "" {
-		e.guess("unit", channel, "looks like a number with a unit. It is recorded as text, which plots and limits ignore; --kind text keeps it so. "+
-			"To record the number, run: "+e.command(channel, "--kind", "number", "--unit", unit))
+		e.guess("unit", channel, "looks like a number with an unknown unit, or with an unclear comma. It is recorded as text, "+
+			"which plots and limits ignore; --kind text keeps it so. To record the number, run: "+e.command(channel, "--kind", "number", "--unit", unit))
 	}
 }
 

@@ -88,8 +88,8 @@ func (l List) check() error {
 	used := map[string]bool{}
 	for _, p := range l.parts() {
 		path := *p.path
-		if strings.Contains(path, ",") || !safetext.IsLine(path, MaxText) {
-			return errs.E(errs.Invalid, "list: %s must be one line of at most %d characters, without a comma", p.name, MaxText)
+		if strings.Contains(path, ",") || !safetext.IsLine(path, MaxLine) {
+			return errs.E(errs.Invalid, "list: %s must be one line of at most %d characters, without a comma", p.name, MaxLine)
 		}
 		if path != "" && used[path] {
 			return errs.E(errs.Invalid, "list: %s has the same field as another part; give each its own", p.name)

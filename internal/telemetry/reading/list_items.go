@@ -177,6 +177,7 @@ func (e *Event) addItem(prefix string, l List, item map[string]any, at time.Time
 	first := len(e.Values)
 	for _, path := range []string{l.Value, bareItem} {
 		value, own := takePath(item, path), cmp.Or(channel, e.name)
+		value, unit = e.inExpectedUnit(own, value, unit)
 		switch {
 		case value == nil:
 		case e.hasOtherUnit(own, unit, e.meanings.Of(own)):

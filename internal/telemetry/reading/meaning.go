@@ -156,8 +156,8 @@ func (m Meaning) Check() error {
 		return errs.E(errs.Invalid, "missing: give at most %d values", maxMissing)
 	}
 	for _, value := range m.Missing {
-		if strings.TrimSpace(value) == "" || strings.Contains(value, ",") || !safetext.IsLine(value, MaxText) {
-			return errs.E(errs.Invalid, "missing: each value is one line of 1 to %d characters, without a comma; write numbers with a point", MaxText)
+		if strings.TrimSpace(value) == "" || strings.Contains(value, ",") || !safetext.IsLine(value, MaxLine) {
+			return errs.E(errs.Invalid, "missing: each value is one line of 1 to %d characters, without a comma; write numbers with a point", MaxLine)
 		}
 	}
 	return m.List.check()

@@ -31,8 +31,9 @@ func TestStatedValues(t *testing.T) {
 		{Meaning{Kind: KindState}, `["3","5 V"]`, `a[0]=3 a[1]="5 V"`},
 		// home-assistant #91592
 		{Meaning{SentUnit: "°C"}, `["20.6 °C","−3,5℃",7]`, `a[0]=20.6 a[1]=-3.5 a[2]=7`},
-		{Meaning{SentUnit: "W"}, `"1.2 kW"`, `!other unit:1`},
-		{number, `"1.2 kW"`, `a=1.2 !unit of a:0`},
+		{Meaning{SentUnit: "W"}, `["1.2 kW","5 V"]`, `a[0]=1200 !other unit:1`},
+		{number, `"1.2 kW"`, `a=1.2`},
+		{Meaning{Scale: 2}, `"1.2 kW"`, `a=2.4 !unit of a:0`},
 		{number, `["0x1F","ON",false,"00000000042"]`, `a[0]=31 a[1]=1 a[2]=0 a[3]=42`},
 		{number, `["1,234.5","1.234,5","1,234,567","0,125"]`, `a[0]=1234.5 a[1]=1234.5 a[2]=1234567 a[3]=0.125`},
 		{number, `["error","1.2.3","12 34","2h30","1,2,3"]`, `!no number:5`},
@@ -130,8 +131,12 @@ func TestUnitsInAList(t *testing.T) {
 		t.Errorf("without a stated unit: %s", got)
 	}
 	meanings["c"] = &Meaning{SentUnit: "°C"}
-	if got := describe(parseWith(meanings, payload)); got != "c=21 c.battery=9 !other unit:1" {
+	if got := describe(parseWith(meanings, payload)); got != "c=21 c=21.111111111111 c.battery=9" {
 		t.Errorf("with a stated unit: %s", got)
+	}
+	meanings["c"] = &Meaning{SentUnit: "W"}
+	if got := describe(parseWith(meanings, payload)); got != "c.battery=9 !other unit:2" {
+		t.Errorf("with a unit of another quantity: %s", got)
 	}
 }
 
@@ -157,9 +162,9 @@ func TestOrdinaryEventsAreNoGuess(t *testing.T) {
 // Devices choose the names in a command that their owner is asked to paste.
 func TestGuessQuotesItsCommand(t *testing.T) {
 	for payload, want := range map[string]string{
-		`{"c":"20.6 °C"}`:     `meter c --kind number --unit '°C'`,
-		`{"a';$(x)":"230V"}`:  `meter 'a'\'';$(x)' --kind number --unit V`,
-		`{"--reset":["45%"]}`: `--kind number --unit % -- meter --reset`,
+		`{"c":"20.6 °Bx"}`:       `meter c --kind number --unit '°Bx'`,
+		`{"a';$(x)":"230 Vac"}`:  `meter 'a'\'';$(x)' --kind number --unit Vac`,
+		`{"--reset":["45 pcs"]}`: `--kind number --unit pcs -- meter --reset`,
 	} {
 		problems := slices.Collect(maps.Values(parseWith(nil, payload).Problems))
 		if len(problems) != 1 || !strings.HasSuffix(problems[0].Text, "run: keepmq type channel "+want) {

@@ -38,15 +38,16 @@ func PlainText(stored string) string {
 }
 
 // StaysText reports whether a string in an event is recorded as a text, even if Meta does not
-// list it, and without an alert unless it looks like a number with a unit.
+// list it, and without an alert unless it looks like a number with an unknown unit.
 func StaysText(text string) bool {
-	return text != "" && !NumberInText(text) && !decimalComma.MatchString(text)
+	_, unit := measurementIn(text)
+	return text != "" && unit == "" && !NumberInText(text) && !decimalComma.MatchString(text)
 }
 
 // NumberInText reports whether a text is meant as a number, however it is padded or signed.
 func NumberInText(text string) bool {
 	trimmed := strings.TrimSpace(text)
-	return len(text) <= MaxText && numberInText.MatchString(trimmed) && !identifier.MatchString(trimmed)
+	return len(text) <= MaxLine && numberInText.MatchString(trimmed) && !identifier.MatchString(trimmed)
 }
 
 // takeMeta removes the Meta from the fields of an event. It ignores keys that it does not

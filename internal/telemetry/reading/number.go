@@ -48,8 +48,14 @@ func IsLongInteger(number float64, residue int16) bool {
 	return size >= maxExact && (size < 1<<64 || size == 1<<64 && residue != 0)
 }
 
-// FormatNumber returns all digits of a number from ParseNumber, without an exponent.
+// FormatNumber returns all digits of a number from ParseNumber, without an exponent, or a number from ParseSpelled as it was written.
 func FormatNumber(number float64, residue int16) string {
+	if IsSpelled(number, residue) {
+		text := spelling(residue).format(number)
+		if again, _ := strconv.ParseFloat(text, 64); again == number { // a spelling must never round
+			return text
+		}
+	}
 	if IsLongInteger(number, residue) {
 		whole, _ := big.NewFloat(number).Int(nil)
 		return whole.Add(whole, big.NewInt(int64(residue))).String()

@@ -113,9 +113,10 @@ func (e *Event) addSenML(records []senMLRecord) {
 				e.add(name, verbatim(r.text(field)), at)
 			case field == "v" && isNumber(v):
 				first := len(e.Values)
-				e.add(name, addNumbers(base["bv"], v), at)
+				number, unit := e.inExpectedUnit(name, addNumbers(base["bv"], v), r.unit(base))
+				e.add(name, number, at)
 				if m := e.meanings.Of(name); m == nil || !m.Scales() { // a scaled number is no longer in that unit
-					e.setUnit(e.Values[first:], r.unit(base))
+					e.setUnit(e.Values[first:], unit)
 				}
 			default:
 				e.add(name, v, at)

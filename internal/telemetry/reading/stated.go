@@ -54,35 +54,30 @@ func (e *Event) stated(channel string, v any, m *Meaning) any {
 	switch {
 	case m.isMissing(written, number, e.signedBits(channel)):
 		return nil
-	case m.Kind == KindText, m.Kind == KindState && v == any(written) && !NumberInText(written):
+	case m.Kind == KindText, (m.Kind == KindState || m.Kind == KindEvent) && v == any(written) && !NumberInText(written):
 		return verbatim(written)
 	case !m.IsNumeric():
 		return v
 	case number == "":
 		e.reportNoNumber(channel, written, m)
 		return nil
+	case unit == "":
+		return m.scale(number)
+	}
+	if converted, ok := convert(number, unit, m.expectedUnit()); ok {
+		return m.scale(converted)
+	}
+	switch {
 	case e.hasOtherUnit(channel, unit, m):
 		return nil
-	case unit != "" && m.SentUnit == "":
-		e.guess("unit", channel, "has numbers with a unit, and any unit is taken to be the same. To leave out all but this one, run: "+
+	case m.SentUnit != "":
+	case m.Scales():
+		e.guess("unit", channel, "has numbers with a unit, and all are scaled alike. To say which unit the scale is for, run: "+
 			e.command(channel, "--sent-unit", unit))
+	default:
+		return measured{number, unit}
 	}
 	return m.scale(number)
-}
-
-// degreeSigns makes ℃, °C and C the same unit.
-var degreeSigns = strings.NewReplacer("℃", "C", "℉", "F", "°C", "C", "°F", "F")
-
-// hasOtherUnit reports a number whose unit contradicts the stated one. It offers no command, since only
-// the owner knows whether the number has to be converted.
-func (e *Event) hasOtherUnit(channel, unit string, m *Meaning) bool {
-	if m == nil || unit == "" || m.SentUnit == "" || degreeSigns.Replace(unit) == degreeSigns.Replace(m.SentUnit) {
-		return false
-	}
-	e.problem("other unit", 1, "The channel %s has a number in %s instead of %s, which is left out. Correct the device. If all devices send that unit, "+
-		"set --sent-unit of keepmq type channel, with the --scale and --offset that convert it.",
-		QuoteChannel(channel), QuoteChannel(unit), QuoteChannel(m.SentUnit))
-	return true
 }
 
 func (e *Event) reportNoNumber(channel, written string, m *Meaning) {
@@ -99,7 +94,7 @@ func (e *Event) reportNoNumber(channel, written string, m *Meaning) {
 
 // readNumber returns the number in a text, or "", and the unit that follows it.
 func (m Meaning) readNumber(text string) (number json.Number, unit string) {
-	if len(text) > MaxText {
+	if len(text) > MaxLine {
 		return "", ""
 	}
 	text = strings.TrimSpace(text)
@@ -164,7 +159,7 @@ func (m Meaning) scale(number json.Number) any {
 	}
 	factor := cmp.Or(m.Scale, 1)
 	var exact *big.Rat
-	if len(number) <= MaxText {
+	if len(number) <= MaxLine {
 		exact = decimalOf(number)
 	}
 	if exact == nil {

@@ -392,6 +392,9 @@ func (p *pass) readNumber(r *row, text string, x cell, unit, digits string, c *c
 		return nil, err
 	}
 	number, residue, exact, err := reading.ParseNumber(digits)
+	if r.table.isExport && text == digits { // an export writes a number as it was sent
+		_, residue, _, _ = reading.ParseSpelled(digits)
+	}
 	fits := err == nil
 	if converted && fits {
 		number, residue = convert(number, knownUnit(unit), to), 0

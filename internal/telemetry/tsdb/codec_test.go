@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/base/require"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 // randomBlock returns readings of several kinds, or their hourly aggregates.
@@ -73,5 +74,16 @@ func TestShortColumnShowsNoEarlierValues(t *testing.T) {
 	got := used.readInts(d)
 	if d.err == nil || slices.Contains(got, earlier) {
 		t.Errorf("two values were read as %v, with the error %v", got, d.err)
+	}
+}
+
+func TestLargestBlockOfLongestTexts(t *testing.T) {
+	points := make([]Point, blockPoints+8*MaxPerTime)
+	for i := range points {
+		points[i] = Point{Time: int64(i), Text: strings.Repeat("x", reading.MaxText)}
+	}
+	got, err := decodeBlock(nil, raw, appendBlock(nil, raw, points))
+	if err != nil || !slices.Equal(got, points) {
+		t.Errorf("%d of %d texts came back: %v", len(got), len(points), err)
 	}
 }

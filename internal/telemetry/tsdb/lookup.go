@@ -51,9 +51,9 @@ func (l *lookup) classify(p Point) Outcome {
 		latest = stored
 	}
 	switch {
-	case len(latest) > 0 && latest[len(latest)-1] == p:
+	case len(latest) > 0 && latest[len(latest)-1].Same(p):
 		return Repeated
-	case slices.Contains(head, p) || slices.Contains(stored, p):
+	case slices.ContainsFunc(head, p.Same) || slices.ContainsFunc(stored, p.Same):
 		return Returned
 	case len(stored)+len(head) >= MaxPerTime:
 		return Crowded

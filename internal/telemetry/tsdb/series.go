@@ -42,7 +42,7 @@ type Reading struct {
 	Time    int64 // Unix milliseconds
 	Nanos   int32 // within that millisecond
 	Arrival bool  // Time is only when it arrived, and may move by nanoseconds so as not to collide
-	Residue int16 // a 64-bit integer is exactly Value+Residue
+	Residue int16 // a 64-bit integer is exactly Value+Residue; below 2^53, it says how Value was written
 	Value   float64
 	Text    string
 	Arrived int64 // when its event arrived, in Unix milliseconds; 0 if it is imported
@@ -78,6 +78,17 @@ type Point struct {
 	Text          string
 	Trace         *Trace  `cbor:",omitempty"` // of an aggregate, or nil; see Grid.Traced
 	Weight        *Weight `cbor:",omitempty"` // see Grid.ByTime. With it, a Count of 0 means that only earlier readings held.
+}
+
+// Same reports whether two points are equal, however their numbers were written.
+func (p Point) Same(q Point) bool {
+	if p.Time != q.Time {
+		return false
+	}
+	if math.Abs(p.Sum) < 1<<53 {
+		p.Residue = q.Residue
+	}
+	return p == q
 }
 
 // At returns the point's time in UTC.

@@ -67,7 +67,7 @@ type Reading struct {
 	Min    *float64    `json:"min,omitempty"`
 	Max    *float64    `json:"max,omitempty"`
 	Count  int64       `json:"count,omitempty"`
-	Digits string      `json:"digits,omitempty" doc:"The value again if it is a whole number from 2^53 to 2^64, which many JSON readers round."`
+	Digits string      `json:"digits,omitempty" doc:"The value again if it was sent as 1.10 or 007, or is a whole number from 2^53, which JSON readers may round."`
 	Empty  bool        `json:"empty,omitempty" doc:"The reading is a text without characters."`
 
 	Covered   *float64 `json:"covered,omitempty" nullable:"true" doc:"Only if the figure stands for a part of its step: that share, from 0 to 1."`
@@ -99,6 +99,8 @@ func readingOf(p tsdb.Point) Reading {
 	case reading.IsLongInteger(p.Sum, p.Residue):
 		r.Digits = reading.FormatNumber(p.Sum, p.Residue)
 		r.Value = exactNumber(r.Digits)
+	case p.Count == 1 && reading.IsSpelled(p.Sum, p.Residue):
+		r.Value, r.Digits = numberOf(p.Sum), reading.FormatNumber(p.Sum, p.Residue)
 	default:
 		r.Value = numberOf(p.Mean())
 	}

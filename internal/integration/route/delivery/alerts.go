@@ -119,7 +119,7 @@ func (w *worker) reportLosses(ctx context.Context) {
 		{now.DroppedUnread, told.DroppedUnread, "Records that Kafka deleted before they were read"},
 		{now.Expired, told.Expired, "Messages that expired while they waited"},
 		{now.LostValues, told.LostValues, "Values that are no valid readings"},
-		{now.ReplacedTimes, told.ReplacedTimes, "Results of its transformation whose time was replaced, being over 10 minutes ahead or a year behind"},
+		{now.ReplacedTimes, told.ReplacedTimes, "Results of its transformation whose time was replaced, being over 10 minutes ahead or before late 2001"},
 	} {
 		if loss.now > loss.told {
 			losses = append(losses, fmt.Sprintf("%s: %d so far.", loss.what, loss.now))

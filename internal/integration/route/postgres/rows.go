@@ -119,7 +119,7 @@ func textValue(b []byte, r *row) []byte {
 }
 
 func exactDigits(b []byte, r *row) []byte {
-	if r.reading.Residue == 0 {
+	if reading.WithoutSpelling(r.reading.Number, r.reading.Residue) == 0 { // the column is numeric, and cannot hold a spelling
 		return nil
 	}
 	return append(b, r.reading.String()...)

@@ -1,0 +1,120 @@
+package reading
+
+import (
+	"math"
+	"strconv"
+	"strings"
+)
+
+// "1.10" may be a version and "21.50" a temperature, and nothing in the payload tells which. So a number in quotes is
+// stored as a number, together with what it takes to write it as it was sent. Below 2^53 a float64 needs no residue, so
+// the residue holds that spelling there. It is 0 for the shortest form.
+
+// A spelling is a set of bit fields. It is stored.
+type spelling int16
+
+const (
+	countBits = 5
+	maxCount  = 1<<countBits - 1 // of decimals, in the lowest bits, and of the width, in the next
+
+	withPlus         spelling = 1 << 10
+	withoutZero      spelling = 1 << 11 // as in .5
+	lowerExponent    spelling = 1 << 12 // the width is then that of the exponent
+	upperExponent    spelling = 1 << 13
+	unsignedExponent spelling = 1 << 14 // as in 1.5e3
+)
+
+// IsSpelled reports whether a residue says how a number was written, as for 1.10 or 007.
+func IsSpelled(number float64, residue int16) bool {
+	return residue != 0 && math.Abs(number) < maxExact
+}
+
+// WithoutSpelling returns the part of a residue that belongs to the number's value. Compare numbers with it.
+func WithoutSpelling(number float64, residue int16) int16 {
+	if IsSpelled(number, residue) {
+		return 0
+	}
+	return residue
+}
+
+// ParseSpelled is ParseNumber with a residue that also keeps the spelling. same reports whether FormatNumber returns the text.
+func ParseSpelled(text string) (number float64, residue int16, same bool, err error) {
+	number, residue, _, err = ParseNumber(text)
+	if err != nil {
+		return number, 0, false, err
+	}
+	if math.Abs(number) >= maxExact {
+		return number, residue, FormatNumber(number, residue) == text, nil
+	}
+	var buffer [32]byte
+	if string(strconv.AppendFloat(buffer[:0], number, 'f', -1, 64)) == text {
+		return number, 0, true, nil
+	}
+	if s := spellingOf(text); s != 0 && s.format(number) == text {
+		return number, int16(s), true, nil
+	}
+	return number, 0, false, nil
+}
+
+// spellingOf returns the form of a number. The caller checks whether that reproduces it.
+func spellingOf(text string) (s spelling) {
+	if text[0] == '+' {
+		s |= withPlus
+	}
+	digits, exponent := strings.TrimLeft(text, "+-"), ""
+	if i := strings.IndexAny(digits, "eE"); i >= 0 {
+		digits, exponent = digits[:i], digits[i:]
+	}
+	padded, decimals, _ := strings.Cut(digits, ".")
+	if padded == "" {
+		s |= withoutZero
+	}
+	if exponent != "" {
+		padded = strings.TrimLeft(exponent[1:], "+-")
+		if len(padded) == len(exponent[1:]) {
+			s |= unsignedExponent
+		}
+		if exponent[0] == 'e' {
+			s |= lowerExponent
+		} else {
+			s |= upperExponent
+		}
+	}
+	if len(decimals) > maxCount || len(padded) > maxCount {
+		return 0
+	}
+	if len(padded) > 1 && padded[0] == '0' {
+		s |= spelling(len(padded)) << countBits
+	}
+	return s | spelling(len(decimals))
+}
+
+// format writes a number in the spelling, which may round it.
+func (s spelling) format(number float64) string {
+	pad := func(digits string) string {
+		return strings.Repeat("0", max(int(s>>countBits&maxCount)-len(digits), 0)) + digits
+	}
+	sign, decimals := "", int(s&maxCount)
+	if math.Signbit(number) {
+		sign = "-"
+	} else if s&withPlus != 0 {
+		sign = "+"
+	}
+	if s&(lowerExponent|upperExponent) == 0 {
+		text := strconv.FormatFloat(math.Abs(number), 'f', decimals, 64)
+		if s&withoutZero != 0 {
+			return sign + strings.TrimPrefix(text, "0")
+		}
+		point := strings.IndexByte(text+".", '.')
+		return sign + pad(text[:point]) + text[point:]
+	}
+	mantissa, exponent, _ := strings.Cut(strconv.FormatFloat(math.Abs(number), 'e', decimals, 64), "e")
+	mark := "e" + exponent[:1]
+	if s&unsignedExponent != 0 {
+		mark = strings.TrimSuffix(mark, "+")
+	}
+	if s&upperExponent != 0 {
+		mark = strings.ToUpper(mark)
+	}
+	return sign + mantissa + mark + pad(strings.TrimPrefix(exponent[1:], "0"))
+}
