@@ -722,6 +722,7 @@ type ChannelMeaning struct {
 	Reports     string   `json:"reports,omitzero"`   // How often it is sent, such as 15m or 1d, or on-change. Dashboards guess it otherwise.
 	Scale       *float64 `json:"scale,omitzero"`     // A number is recorded as number × scale + offset.
 	SentUnit    string   `json:"sent_unit,omitzero"` // The unit that follows a number in a text, if it is not the channel's.
+	Sources     string   `json:"sources,omitzero"`   // With one, it stays one channel, whichever event, topic or id it comes with.
 }
 
 // ClearedQueue is as the API has it.
@@ -4217,7 +4218,7 @@ type Reader struct {
 type Reading struct {
 	Count     int64     `json:"count,omitzero"`
 	Covered   *float64  `json:"covered,omitzero"`   // Only if the figure stands for a part of its step: that share, from 0 to 1.
-	Digits    string    `json:"digits,omitzero"`    // The value again if it is a whole number from 2^53 to 2^64, which many JSON readers round.
+	Digits    string    `json:"digits,omitzero"`    // The value again if it was sent as 1.10 or 007, or is a whole number from 2^53, which JSON readers may round.
 	Doubtful  bool      `json:"doubtful,omitzero"`  // The readings do not determine the consumption. A warning says why.
 	Empty     bool      `json:"empty,omitzero"`     // The reading is a text without characters.
 	Estimated bool      `json:"estimated,omitzero"` // An average is made from stored aggregates, or a consumption is apportioned from a longer time without readings.

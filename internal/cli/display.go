@@ -40,6 +40,7 @@ func meaningFlags(f *history.MeaningForm) []meaningFlag {
 		{"decimal-mark", "of numbers in texts: point or comma", &f.DecimalMark},
 		{"reports", "how often it is sent, such as 15m or 1d, or on-change", &f.Reports},
 		{"list", "the field is a list of readings, with its parts as in name=id,value=v,time=t", &f.List},
+		{"sources", "one, to keep one channel whichever event, topic or id it comes with", &f.Sources},
 	}
 }
 
@@ -49,7 +50,7 @@ func meaningForm(m client.ChannelMeaning) history.MeaningForm {
 		stated.Scale = *m.Scale
 	}
 	form := history.FormOf(&stated)
-	form.List, form.Reports = m.List, m.Reports
+	form.List, form.Reports, form.Sources = m.List, m.Reports, m.Sources
 	return form
 }
 
@@ -69,7 +70,7 @@ func changedMeaning(c *cobra.Command, before client.ChannelMeaning) (client.Chan
 	}
 	after := client.ChannelMeaning{
 		Kind: cmp.Or(form.Kind, history.AutoKind), Offset: m.Offset, Missing: m.Missing,
-		SentUnit: m.SentUnit, DecimalMark: m.DecimalMark, Reports: m.Reports, List: form.List,
+		SentUnit: m.SentUnit, DecimalMark: m.DecimalMark, Reports: m.Reports, List: form.List, Sources: m.Sources,
 	}
 	if m.Scale != 0 {
 		after.Scale = &m.Scale

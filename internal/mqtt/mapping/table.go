@@ -24,6 +24,7 @@ type Match struct {
 	Channel string // from {channel}
 	Name    string // from {event} or {command}
 	Suffix  string // the last fixed level after the device, such as "data"
+	Levels  string // those of + and #, with slashes
 	Format  string // of the payload, if the topic states it
 }
 

@@ -171,6 +171,10 @@ func (t template) read(name string) Match {
 		default:
 			if !l.wild {
 				lastFixed = l.text
+			} else if m.Levels == "" {
+				m.Levels = value
+			} else if value != "" {
+				m.Levels += "/" + value
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/unit"
@@ -158,18 +159,46 @@ func (l *loader) linesOf(ctx context.Context, c *Content, source PanelSource, un
 	ofMany := source.Device == "" && (source.namesDevices() || l.Definition.Type == "")
 	var lines []Line
 	for _, s := range found {
-		channel, ok, err := l.channelOf(ctx, s, source.Channel)
+		channels, err := l.channelsNamed(ctx, s, source.Channel)
 		if err != nil {
 			return nil, err
 		}
-		if ok {
-			lines = append(lines, Line{Source: s.Name, Origin: shortName(s), label: source.Label, group: source.Group, ofMany: ofMany, channel: channel})
+		for _, channel := range channels {
+			label := source.Label
+			if label != "" && channel.Channel != source.Channel {
+				label += " " + strings.TrimPrefix(channel.Channel, source.Channel)
+			}
+			lines = append(lines, Line{Source: s.Name, Origin: shortName(s), label: label, group: source.Group, ofMany: ofMany, channel: channel})
 		}
 	}
 	if len(found) > 0 && len(lines) == 0 {
 		c.note("no readings of %s yet", reading.QuoteChannel(source.Channel))
 	}
 	return lines, nil
+}
+
+// channelsNamed returns a source's channel of a name, and those with labels, such as celsius[room=hall], unless they have ended.
+func (l *loader) channelsNamed(ctx context.Context, source history.Source, name string) (found []history.Channel, err error) {
+	all, err := l.channelsOf(ctx, source)
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range all {
+		if c.Channel == name {
+			found = append(found, c)
+		}
+		if !reading.IsLabelled(c.Channel, name) {
+			continue
+		}
+		last, err := l.last(ctx, c)
+		if err != nil {
+			return nil, err
+		}
+		if last == nil || last.Text != reading.Continued {
+			found = append(found, c)
+		}
+	}
+	return found, nil
 }
 
 func (l *loader) fillLast(ctx context.Context, line *Line, display history.Display, units *unitChoice) error {

@@ -111,6 +111,7 @@ func (d *delegate) bind(mux *worklink.Mux) (fence func()) {
 	callBegin.Handle(m, l.begin)
 	callMention.Handle(m, l.mention)
 	callInputs.Handle(m, r.readInputs)
+	callLabelled.Handle(m, r.readLabelled)
 	callLate.Handle(m, func(ctx context.Context, all []latePeriod) (none, error) { return none{}, r.noteLate(ctx, all) })
 	callEnd.Handle(m, l.end)
 	callWanted.Handle(m, func(ctx context.Context, _ none) (bool, error) { return r.wanted(ctx) })

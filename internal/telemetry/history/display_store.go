@@ -230,7 +230,15 @@ func readDisplays(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string)
 
 // displayOf returns what a type sets for a channel, which may be an item of a list.
 func displayOf(ofType map[string]Display, channel string) Display {
-	d := ofType[channel]
+	d, stated := ofType[channel]
+	if plain, label, ok := reading.CutLabel(channel); ok && !stated {
+		d = displayOf(ofType, plain)
+		d.Formula = nil
+		if d.Label != "" {
+			d.Label += " [" + label + "]"
+		}
+		return d
+	}
 	common := ofType[reading.WithoutBrackets(channel)]
 	if d.Meaning == nil && common.Meaning != nil {
 		d.Meaning, d.Unit = common.Meaning, cmp.Or(d.Unit, common.Unit)

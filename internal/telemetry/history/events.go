@@ -82,6 +82,7 @@ func (in *intake) parse(ctx context.Context, b *batch, m *engine.Message) error 
 	}
 	start := len(b.readings)
 	for i := range events {
+		in.origins.separate(events[i].Source, &events[i].Event, m.Received)
 		in.markFailures(events[i].Source, &events[i].Event)
 		if events[i].Deleted {
 			in.addEvent(b, events[i].Source, &events[i].Event, m.Received)
@@ -109,6 +110,7 @@ func (in *intake) readMapped(ctx context.Context, m *engine.Message) (events []m
 func (in *intake) parseUnmapped(b *batch, m *engine.Message, standard bool) {
 	source := m.Topic.String()
 	message := reading.Message{Name: "value", Payload: m.Payload, Arrived: m.FirstReceived(), Buffer: b.values}
+	var origin reading.Origin
 	switch {
 	case standard:
 		match, isEvent := in.settings.Table.Match(m.Topic)
@@ -117,6 +119,7 @@ func (in *intake) parseUnmapped(b *batch, m *engine.Message, standard bool) {
 		}
 		source, message.Name, message.Format = match.Type+":"+match.Device, match.Name, match.Format
 		message.Type, message.Meanings = match.Type, in.meanings[match.Type]
+		origin.Event = match.Name
 		if !in.decode(b, m, match, &message) || len(message.Payload) == 0 {
 			return
 		}
@@ -130,6 +133,8 @@ func (in *intake) parseUnmapped(b *batch, m *engine.Message, standard bool) {
 		return
 	}
 	e := in.clocks.Parse(source, message)
+	e.From(origin)
+	in.origins.separate(source, &e, m.Received)
 	in.markFailures(source, &e)
 	in.addEvent(b, source, &e, m.Received)
 	b.values = e.Values

@@ -68,9 +68,11 @@ func (s *Service) startRecorder(ctx context.Context, org auth.OrgID, set Setting
 	if r.delegates(set) {
 		return r, r.startRemote(ctx)
 	}
+	shared := new(origins)
 	for p := range r.layout.Partitions() {
 		host := &localHost{recorder: r, queue: p}
 		host.in = newIntake(host, s.Engine, place{org, r.layout, p}, set, gatherFor, s.Log)
+		host.in.origins = shared
 		r.local = append(r.local, host.in)
 		r.slots = append(r.slots, worklink.NewSlot(worklink.Config{Local: host}))
 	}

@@ -198,6 +198,10 @@ func (w *worker) readInputs(ctx context.Context, requests []inputRequest) ([]dev
 	return callInputs.Call(ctx, w.conn, requests)
 }
 
+func (w *worker) readLabelled(ctx context.Context, after string) ([]labelledChannel, error) {
+	return callLabelled.Call(ctx, w.conn, after)
+}
+
 func (w *worker) noteLate(ctx context.Context, all []latePeriod) error {
 	_, err := callLate.Call(ctx, w.conn, all)
 	return err

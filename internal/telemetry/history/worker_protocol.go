@@ -30,6 +30,7 @@ const (
 	callEnd        rpc.Method[stepReport, stepReply]              = "recorder.end"
 	callMention    rpc.Method[[]mapper.Mention, []mapper.Verdict] = "recorder.mention"
 	callInputs     rpc.Method[[]inputRequest, []deviceInputs]     = "recorder.inputs"
+	callLabelled   rpc.Method[string, []labelledChannel]          = "recorder.labelled"
 	callLate       rpc.Method[[]latePeriod, none]                 = "recorder.late"
 	callGap        rpc.Method[consumer.Gap, none]                 = "recorder.gap"
 	noticeProgress rpc.Notice[Progress]                           = "recorder.progress"

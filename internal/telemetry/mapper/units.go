@@ -33,7 +33,7 @@ func (st *Stream) rememberUnits(key deviceKey, units map[string]string) {
 // write, so one that has not changed is repeated only now and then.
 func (st *Stream) addUnits(d *device, e *reading.Event, now int64) {
 	announced := st.units[d.key]
-	if len(announced) == 0 && len(e.Units) == 0 {
+	if len(announced) == 0 && (len(e.Units) == 0 || e.IsSeparable()) { // a separable event's channels may yet be renamed
 		return
 	}
 	if d.sentUnits == nil || now-d.sentUnitsAt > repeatUnitsAfter.Milliseconds() {

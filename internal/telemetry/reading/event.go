@@ -100,6 +100,10 @@ type Event struct {
 	decoder   Decoder
 	arrived   time.Time
 
+	origin     Origin
+	separable  bool
+	namedLists []namedList // without their names
+
 	guessedTime string // the field that was taken for the time because of its name
 	guessedKind Kind   // which that field would have as a channel
 }

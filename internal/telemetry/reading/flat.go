@@ -71,7 +71,7 @@ var flatReaders = sync.Pool{New: func() any { return &flatReader{names: map[stri
 
 // addFlat adds the values of a flat object. If the text is anything else, it changes nothing and reports false.
 func (e *Event) addFlat(text []byte) bool {
-	if text[0] != '{' || e.channel != "" || e.timeField != "" || e.decoder != nil || e.meanings[WholePayload] != nil {
+	if text[0] != '{' || e.channel != "" || e.timeField != "" || e.decoder != nil || e.IsList(WholePayload) {
 		return false
 	}
 	r := flatReaders.Get().(*flatReader)

@@ -91,8 +91,20 @@ func (e *Event) guessList(field string, v any) {
 	switch v := v.(type) {
 	case []any:
 		l = e.guessItems(v)
+		isName := l.Name != ""
+		if !isName && l.Time == "" {
+			l.Name = distinctText(v)
+		}
 		if field == WholePayload && !namesDiffer(l, v) && !slices.ContainsFunc(v, e.lacksTime) {
 			return // a list of events, which is read as such
+		}
+		if l.Name != "" && len(e.namedLists) < maxGuesses {
+			channel := field
+			if field == WholePayload {
+				channel = e.name
+			}
+			isName = isName || strings.HasPrefix(channel[strings.LastIndexByte(channel, '.')+1:], l.Name) // as meter in meters
+			e.namedLists = append(e.namedLists, namedList{channel: channel, field: l.Name, isName: isName})
 		}
 	case map[string]any:
 		l = e.guessObject(v)
@@ -100,8 +112,34 @@ func (e *Event) guessList(field string, v any) {
 	if l == (List{}) || l.check() != nil {
 		return
 	}
-	e.guess("list", field, "looks like a list of readings. It is recorded by position or key, whatever their names and times; --list positions keeps it so. "+
+	e.guess("list", field, "looks like a list of readings. It is recorded by position or key, and not by their names and times; --list positions keeps it so. "+
 		"To use them, run: "+e.command(field, "--list", l.String()))
+}
+
+// distinctText returns a field in which each of several objects with numbers has another text, or "".
+func distinctText(items []any) string {
+	if len(items) < 2 {
+		return ""
+	}
+	first, _ := items[0].(map[string]any)
+	if !slices.ContainsFunc(slices.Collect(maps.Values(first)), isNumber) {
+		return ""
+	}
+	for _, field := range slices.Sorted(maps.Keys(first)) {
+		texts := map[string]bool{}
+		for _, item := range items {
+			fields, _ := item.(map[string]any)
+			text, _ := fields[field].(string)
+			if !StaysText(text) || texts[text] {
+				break
+			}
+			texts[text] = true
+		}
+		if len(texts) == len(items) {
+			return field
+		}
+	}
+	return ""
 }
 
 // namesDiffer reports whether the names of a list's items tell readings apart, and do not just repeat the device's.

@@ -74,6 +74,8 @@ type Meaning struct {
 	DecimalMark string `json:"decimal_mark,omitempty"`
 	// Reports is OnChange, or the longest usual time between two readings, as in 15m or 1d.
 	Reports string `json:"reports,omitempty"`
+	// Sources is OneSource if the field is one channel, whichever event, topic or id it comes with.
+	Sources string `json:"sources,omitempty"`
 	// List is set if the field is not one channel, but a list of readings.
 	List List `json:"list,omitzero"`
 	// Formula is set for recording only. It is stored beside the Meaning, so that programs which do not know it leave it alone.
@@ -97,7 +99,9 @@ func (f Formula) Age() (time.Duration, bool) {
 }
 
 // IsZero reports whether m states nothing.
-func (m Meaning) IsZero() bool { return !m.describesValues() && m.Reports == "" && m.List == List{} }
+func (m Meaning) IsZero() bool {
+	return !m.describesValues() && m.Reports == "" && m.Sources == "" && m.List == List{}
+}
 
 func (m Meaning) describesValues() bool { return m.Kind != "" || m.IsNumeric() || len(m.Missing) > 0 }
 
@@ -152,6 +156,8 @@ func (m Meaning) Check() error {
 		return errs.E(errs.Invalid, "the decimal mark must be point or comma")
 	case m.Reports != "" && m.Reports != OnChange && m.Interval() == 0:
 		return errs.E(errs.Invalid, "reports must be on-change, or the time between two readings, from 1s to 366d, such as 15m")
+	case m.Sources != "" && m.Sources != OneSource:
+		return errs.E(errs.Invalid, "sources must be one, or empty to keep apart what an event's name, a topic or an id tells apart")
 	case len(m.Missing) > maxMissing:
 		return errs.E(errs.Invalid, "missing: give at most %d values", maxMissing)
 	}

@@ -49,6 +49,7 @@ type ChannelMeaning struct {
 	DecimalMark string   `json:"decimal_mark,omitempty" doc:"Of numbers in texts: point or comma."`
 	List        string   `json:"list,omitempty" doc:"Where a list of readings has its parts, as in name=id,value=v,time=t."`
 	Reports     string   `json:"reports,omitempty" doc:"How often it is sent, such as 15m or 1d, or on-change. Dashboards guess it otherwise."`
+	Sources     string   `json:"sources,omitempty" doc:"With one, it stays one channel, whichever event, topic or id it comes with."`
 }
 
 func channelMeaningOf(m *reading.Meaning) *ChannelMeaning {
@@ -57,7 +58,7 @@ func channelMeaningOf(m *reading.Meaning) *ChannelMeaning {
 	}
 	out := &ChannelMeaning{
 		Kind: string(m.Kind), Offset: m.Offset, Missing: m.Missing,
-		SentUnit: m.SentUnit, DecimalMark: m.DecimalMark, Reports: m.Reports, List: m.List.String(),
+		SentUnit: m.SentUnit, DecimalMark: m.DecimalMark, Reports: m.Reports, List: m.List.String(), Sources: m.Sources,
 	}
 	if m.Scale != 0 {
 		out.Scale = &m.Scale
@@ -74,7 +75,7 @@ func (d ChannelDisplay) value() (out history.Display, err error) {
 	if m == nil {
 		return out, nil
 	}
-	form := history.MeaningForm{Kind: m.Kind, SentUnit: m.SentUnit, DecimalMark: m.DecimalMark, Reports: m.Reports, List: m.List}
+	form := history.MeaningForm{Kind: m.Kind, SentUnit: m.SentUnit, DecimalMark: m.DecimalMark, Reports: m.Reports, List: m.List, Sources: m.Sources}
 	if m.Scale != nil {
 		form.Scale = reading.FormatNumber(*m.Scale, 0)
 	}

@@ -1,0 +1,95 @@
+package history
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
+)
+
+// labelledAtOnce is about how many channels one call of readLabelled returns.
+const labelledAtOnce = 50_000
+
+// origins keeps apart the sensors that share a source. The intakes of one process share it, since a device's topics may be in several partitions.
+type origins struct {
+	mu       sync.Mutex // guards the fields below
+	known    reading.Origins
+	restored bool
+}
+
+// A labelledChannel is a name such as celsius[event=outdoor], with the sources that still record under it.
+type labelledChannel struct {
+	Channel string
+	Sources []uint64 // see reading.SourceKey
+}
+
+// restore reads from the history which origins have labels, unless that is done. It must succeed before separate is called.
+func (o *origins) restore(ctx context.Context, host intakeHost) error {
+	o.mu.Lock()
+	restored := o.restored
+	o.mu.Unlock()
+	if restored {
+		return nil
+	}
+	var known reading.Origins
+	for after := ""; ; {
+		page, err := host.readLabelled(ctx, after)
+		if err != nil {
+			return fmt.Errorf("read the channels with labels: %w", err)
+		}
+		if len(page) == 0 {
+			break
+		}
+		for _, c := range page {
+			known.Restore(c.Channel, c.Sources)
+			after = c.Channel
+		}
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !o.restored {
+		o.known, o.restored = known, true
+	}
+	return nil
+}
+
+func (o *origins) separate(source string, e *reading.Event, received int64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.known.Separate(source, e, received)
+}
+
+// readLabelled returns the next labelled channels after a name, in order.
+func (r *recorder) readLabelled(ctx context.Context, after string) (page []labelledChannel, err error) {
+	ctx = iam.ForOrg(ctx, r.org)
+	names, err := r.s.Store.ChannelNames(ctx, r.org)
+	if err != nil {
+		return nil, err
+	}
+	size := 0
+	for _, name := range names {
+		if _, label, _ := reading.CutLabel(name.Channel); name.Channel <= after || !reading.IsOriginLabel(label) {
+			continue
+		}
+		c := labelledChannel{Channel: name.Channel}
+		err := r.s.Store.Latest(ctx, r.org, name.Channel, func(some []tsdb.Latest) error {
+			for _, x := range some {
+				if x.Last.Text != reading.Continued {
+					c.Sources = append(c.Sources, reading.SourceKey(x.Source))
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+		page = append(page, c)
+		if size += 1 + len(c.Sources); size >= labelledAtOnce {
+			break
+		}
+	}
+	return page, nil
+}

@@ -1,0 +1,447 @@
+package reading
+
+import (
+	"cmp"
+	"fmt"
+	"hash/crc32"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/keepmq/keepmq/internal/base/safetext"
+)
+
+// One source can carry several sensors with the same field names. This file keeps them from taking turns in one channel.
+//
+// The first origin that sends a field has its plain name, and any other gets a label: celsius[event=outdoor]. That is done twice,
+// first for the event's name and topic, and then for an id in the payload: celsius[event=outdoor][id=77].
+//
+// A newcomer may also be the same sensor under a new name. If the first origin has been silent ever since, the newcomer takes over
+// the plain name after an hour, and its labelled channel ends with the text Continued.
+//
+// The history is the only durable record: an origin whose labelled channel has not ended keeps it, and the plain name is free
+// for the first other one. See Origins.Restore.
+
+// Continued is the last reading of a labelled channel whose origin has gone on under the plain name.
+const Continued = "(continued without the label)"
+
+// OneSource as Meaning.Sources states that a channel is not to be split.
+const OneSource = "one"
+
+const (
+	maxOrigins       = 64 // of a channel; any further ones share a label
+	maxLabelValue    = 40 // bytes
+	takeOverMessages = 3
+	takeOverAfter    = time.Hour
+
+	// These bound the memory of an Origins to about 200 MB. Beyond them, new sources and fields keep their plain names.
+	maxSources      = 2_000_000
+	maxClaims       = 2_000_000
+	maxSourceClaims = 4000
+)
+
+// An Origin is what a message's topic says about it, apart from its source.
+type Origin struct {
+	Event string // its name
+	Topic string // the levels that a template leaves open
+}
+
+// From gives the event an origin, and so lets Origins.Separate rename its channels.
+func (e *Event) From(origin Origin) { e.origin, e.separable = origin, true }
+
+// IsSeparable reports whether From was called. Presets name their channels themselves.
+func (e *Event) IsSeparable() bool { return e.separable }
+
+// CutLabel splits a name such as celsius[room=hall] into celsius and room=hall. A position, as in rpm[0], is no label.
+func CutLabel(channel string) (plain, label string, ok bool) {
+	if !strings.HasSuffix(channel, "]") {
+		return channel, "", false
+	}
+	i := strings.LastIndexByte(channel, '[')
+	if i <= 0 || !strings.Contains(channel[i:], "=") {
+		return channel, "", false
+	}
+	return channel[:i], channel[i+1 : len(channel)-1], true
+}
+
+// PlainNames yields the names that stand for a labelled channel too: for c[event=a][id=1], c[event=a] and then c.
+func PlainNames(channel string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for plain, _, ok := CutLabel(channel); ok && yield(plain); {
+			plain, _, ok = CutLabel(plain)
+		}
+	}
+}
+
+// IsLabelled reports whether a channel is plain with one or more labels.
+func IsLabelled(channel, plain string) bool {
+	for name := range PlainNames(channel) {
+		if name == plain {
+			return true
+		}
+	}
+	return false
+}
+
+// IsOriginLabel reports whether Origins could have made a label.
+func IsOriginLabel(label string) bool {
+	field, _, _ := strings.Cut(label, "=")
+	return field == "event" || field == "topic" || isIDField(field)
+}
+
+// A claim says that an origin sends a field.
+type claim struct {
+	channel string
+	byID    bool
+	label   string
+	plain   bool // the origin has the plain name
+}
+
+func (c claim) name() string {
+	if c.plain {
+		return c.channel
+	}
+	return c.channel + "[" + c.label + "]"
+}
+
+// compareField orders claims by all but their origins.
+func compareField(a, b claim) int {
+	if order := strings.Compare(a.channel, b.channel); order != 0 || a.byID == b.byID {
+		return order
+	}
+	if a.byID {
+		return 1
+	}
+	return -1
+}
+
+func compareClaims(a, b claim) int {
+	return cmp.Or(compareField(a, b), strings.Compare(a.label, b.label))
+}
+
+// A claimSet has the claims of a source. It is immutable, and shared by the sources that have the same, as a fleet mostly does.
+type claimSet struct {
+	claims  []claim // sorted
+	idField string  // of the claims by id, if there are any
+	key     uint64
+	users   int
+}
+
+// A trial follows a newcomer for as long as the origin with the plain name is silent.
+type trial struct {
+	claim
+	first, last int64 // Unix milliseconds
+	messages    int
+}
+
+// Origins keeps apart the sensors that share a source. The zero value knows none. One goroutine uses it at a time.
+type Origins struct {
+	sources map[uint64]*claimSet // by SourceKey, like all maps here but sets
+	sets    map[uint64]*claimSet
+	claims  int                 // in all sets
+	stored  map[uint64][]string // labelled channels of sources that have not been seen yet
+	trials  map[uint64][]trial
+	ids     idLogs
+	lists   listOrders
+
+	label   string // of the last event
+	scratch []byte
+}
+
+// SourceKey returns a source's FNV-1a hash, which is the same in every process.
+func SourceKey(source string) uint64 {
+	hash := uint64(14695981039346656037)
+	for i := range len(source) {
+		hash = (hash ^ uint64(source[i])) * 1099511628211
+	}
+	return hash
+}
+
+// Restore says that some sources have a labelled channel which has not ended with Continued. Call it before Separate.
+func (o *Origins) Restore(channel string, sources []uint64) {
+	if o.stored == nil {
+		o.stored = map[uint64][]string{}
+	}
+	for _, source := range sources {
+		o.stored[source] = append(o.stored[source], channel)
+	}
+}
+
+// Separate renames those channels of an event that belong to another origin of its source. received is in Unix milliseconds.
+func (o *Origins) Separate(source string, e *Event, received int64) {
+	if !e.separable || len(e.Values)+len(e.Failed) == 0 {
+		return
+	}
+	s := separation{Origins: o, event: e, source: SourceKey(source), now: received}
+	o.lists.keepPositions(s.source, e)
+	label, ids := o.labelOf(e.origin), idsIn(e.Values)
+	if label == "" && len(ids) == 0 {
+		return
+	}
+	s.begin()
+	id, byID := o.ids.sensorID(s.source, label, s.idField(), ids, e.Values)
+	if label != "" {
+		s.rename(claim{label: label}, "")
+	}
+	if byID {
+		s.rename(claim{byID: true, label: string(appendLabel(nil, id.Channel, id.String()))}, id.Channel)
+	}
+	s.end()
+}
+
+// labelOf allocates only if the label differs from the last.
+func (o *Origins) labelOf(origin Origin) string {
+	o.scratch = appendLabel(appendLabel(o.scratch[:0], "event", origin.Event), "topic", origin.Topic)
+	if string(o.scratch) != o.label {
+		o.label = string(o.scratch)
+	}
+	return o.label
+}
+
+// appendLabel appends name=value, unless the value is empty. A value that is long or has brackets is shortened, and gets a checksum.
+func appendLabel(b []byte, name, value string) []byte {
+	if value == "" {
+		return b
+	}
+	if len(b) > 0 {
+		b = append(b, ',')
+	}
+	b = append(append(b, name...), '=')
+	unfit := func(r rune) bool { return r == '[' || r == ']' || r == unicode.ReplacementChar || unicode.IsControl(r) }
+	if len(value) <= maxLabelValue && !strings.ContainsFunc(value, unfit) {
+		return append(b, value...)
+	}
+	short := strings.Join(strings.FieldsFunc(safetext.Bytes(value, maxLabelValue-len("~01234567")), unfit), "")
+	return fmt.Appendf(b, "%s~%08x", short, crc32.ChecksumIEEE([]byte(value)))
+}
+
+// A separation is one call of Separate.
+type separation struct {
+	*Origins
+	event  *Event
+	source uint64
+	now    int64
+
+	set     *claimSet // nil for a new source
+	known   []claim   // those of set, or a copy once they have changed
+	changed bool
+	pending []trial
+	ended   []Value // the readings that end labelled channels
+}
+
+func (s *separation) begin() {
+	s.set, s.pending = s.sources[s.source], s.trials[s.source]
+	if s.set != nil {
+		s.known = s.set.claims
+		return
+	}
+	for _, channel := range s.stored[s.source] {
+		plain, label, _ := CutLabel(channel)
+		field, _, _ := strings.Cut(label, "=")
+		s.insert(claim{channel: plain, byID: isIDField(field), label: label})
+	}
+	delete(s.stored, s.source)
+}
+
+// idField returns the field by which the source is split already, or "".
+func (s *separation) idField() string {
+	if s.set != nil {
+		return s.set.idField
+	}
+	return idFieldOf(s.known)
+}
+
+func idFieldOf(claims []claim) string {
+	i := slices.IndexFunc(claims, func(c claim) bool { return c.byID })
+	if i < 0 {
+		return ""
+	}
+	field, _, _ := strings.Cut(claims[i].label, "=")
+	return field
+}
+
+// edit makes known a copy that may be changed.
+func (s *separation) edit() {
+	if !s.changed {
+		s.known, s.changed = slices.Clone(s.known), true
+	}
+}
+
+func (s *separation) insert(c claim) {
+	s.edit()
+	c.channel = strings.Clone(c.channel) // it may be part of a topic
+	i, _ := slices.BinarySearchFunc(s.known, c, compareClaims)
+	s.known = slices.Insert(s.known, i, c)
+}
+
+// rename gives the event's channels the names that they have for one origin. It skips the field of an id, which shows who has sent.
+func (s *separation) rename(origin claim, idField string) {
+	e := s.event
+	next := 0 // most events have all fields of their source, and in the same order
+	for _, values := range [...][]Value{e.Values, e.Failed} {
+		for i := range values {
+			v := &values[i]
+			if next < len(s.known) && len(s.pending) == 0 {
+				if c := &s.known[next]; c.plain && c.byID == origin.byID && c.channel == v.Channel && c.label == origin.label {
+					next++
+					continue
+				}
+			}
+			if plain, _, _ := CutLabel(v.Channel); plain == idField {
+				continue
+			}
+			origin.channel = v.Channel
+			name := s.nameOf(origin, v.Time)
+			if unit := e.Units[v.Channel]; unit != "" {
+				e.Units[name] = unit
+			}
+			v.Channel = name
+		}
+	}
+}
+
+// nameOf returns the channel for a field of an origin. at is the reading's own time, or 0.
+func (s *separation) nameOf(c claim, at int64) string {
+	i, found := slices.BinarySearchFunc(s.known, c, compareClaims)
+	if found && s.known[i].plain {
+		s.endTrials(c)
+		return c.channel
+	}
+	isOne := s.event.hasOneSource(c.channel)
+	switch {
+	case found && isOne:
+		s.edit()
+		s.known = slices.Delete(s.known, i, i+1)
+		s.endChannel(c, at)
+		return c.channel
+	case isOne:
+		return c.channel
+	case !found:
+		return s.admit(c)
+	case s.passesTrial(c):
+		s.edit()
+		s.known = slices.DeleteFunc(s.known, func(other claim) bool { return other.plain && compareField(other, c) == 0 })
+		i, _ = slices.BinarySearchFunc(s.known, c, compareClaims)
+		s.known[i].plain = true
+		s.endTrials(c)
+		s.endChannel(c, at)
+		return c.channel
+	}
+	return c.name()
+}
+
+func (e *Event) hasOneSource(channel string) bool {
+	own, all := e.meanings.Of(channel), e.meanings[WholePayload]
+	return own != nil && own.Sources == OneSource || all != nil && all.Sources == OneSource
+}
+
+// admit returns the channel for an origin that sends a field for the first time.
+func (s *separation) admit(c claim) string {
+	first, _ := slices.BinarySearchFunc(s.known, c, compareField)
+	end := first
+	for end < len(s.known) && compareField(s.known[end], c) == 0 {
+		end++
+	}
+	c.plain = !slices.ContainsFunc(s.known[first:end], func(other claim) bool { return other.plain })
+	isFull := len(s.known) >= maxSourceClaims || s.claims >= maxClaims || s.set == nil && len(s.sources) >= maxSources
+	switch {
+	case c.plain && isFull && first == end, len(c.name()) > MaxName:
+		return c.channel
+	case c.plain:
+		s.insert(c)
+		return c.channel
+	case isFull || end-first >= maxOrigins:
+		field, _, _ := strings.Cut(c.label, "=")
+		c.label = field + "=others"
+		s.event.reportSplit("many sources", c, "has too many sources, so further ones share")
+		return c.name()
+	}
+	s.insert(c)
+	s.pending = append(s.pending, trial{claim: c, first: s.now, last: s.now, messages: 1})
+	s.event.reportSplit("sources", c, "has several sources. The first keeps the name, and the others get names such as")
+	return c.name()
+}
+
+func (e *Event) reportSplit(kind string, c claim, what string) {
+	remedy := "run: " + e.command(c.channel, "--sources", OneSource) + " (with . as the channel, for all)"
+	if e.typ == "" {
+		remedy = "give the topic a device type, and use keepmq type channel --sources one."
+	}
+	e.ReportGuess(kind, fmt.Sprintf("The field %s %s %s. If they are one sensor, %s", QuoteChannel(c.channel), what, QuoteChannel(c.name()), remedy))
+}
+
+// passesTrial counts a message of a newcomer, and reports whether it is to take over the plain name.
+func (s *separation) passesTrial(c claim) bool {
+	i := slices.IndexFunc(s.pending, func(t trial) bool { return t.claim == c })
+	if i < 0 {
+		return false
+	}
+	t := &s.pending[i]
+	if s.now > t.last {
+		t.last = s.now
+		t.messages++
+	}
+	return t.messages >= takeOverMessages && t.last-t.first >= takeOverAfter.Milliseconds()
+}
+
+// endTrials makes the labels of a field final, because the origin with its plain name has sent it.
+func (s *separation) endTrials(c claim) {
+	s.pending = slices.DeleteFunc(s.pending, func(t trial) bool { return compareField(t.claim, c) == 0 })
+}
+
+func (s *separation) endChannel(c claim, at int64) {
+	last := Value{Channel: c.name(), Text: Continued}
+	if at > s.now { // the device's clock is ahead, and so are the channel's other readings
+		last.Time = at
+	}
+	s.ended = append(s.ended, last)
+}
+
+// end stores what has changed.
+func (s *separation) end() {
+	if len(s.ended) > 0 {
+		s.event.Values = append(s.event.Values, s.ended...)
+		s.event.Sort()
+	}
+	if s.sources == nil {
+		s.sources, s.sets, s.trials = map[uint64]*claimSet{}, map[uint64]*claimSet{}, map[uint64][]trial{}
+	}
+	if len(s.pending) > 0 {
+		s.trials[s.source] = s.pending
+	} else {
+		delete(s.trials, s.source)
+	}
+	if s.changed {
+		s.release(s.set)
+		s.sources[s.source] = s.share(s.known)
+	}
+}
+
+// share returns the set with some claims, and counts its new user.
+func (o *Origins) share(claims []claim) *claimSet {
+	var key uint64
+	for _, c := range claims {
+		key += hashOf(c)
+	}
+	set := o.sets[key]
+	if set == nil {
+		set = &claimSet{claims: claims, idField: idFieldOf(claims), key: key}
+		o.sets[key] = set
+		o.claims += len(claims)
+	}
+	set.users++
+	return set
+}
+
+func (o *Origins) release(set *claimSet) {
+	if set == nil {
+		return
+	}
+	set.users--
+	if set.users == 0 {
+		delete(o.sets, set.key)
+		o.claims -= len(set.claims)
+	}
+}

@@ -1,0 +1,152 @@
+package reading
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+)
+
+// A site plays one source and the history of it.
+type site struct {
+	origins  Origins
+	meanings Meanings
+	now      time.Time
+	last     map[string]string // the last text of each channel
+}
+
+func (s *site) send(origin Origin, payload string) Event {
+	s.now = s.now.Add(20 * time.Minute)
+	e := parseWith(s.meanings, payload)
+	e.From(origin)
+	s.origins.Separate("meter:a", &e, s.now.UnixMilli())
+	for _, v := range e.Values {
+		s.last[v.Channel] = v.Text
+	}
+	return e
+}
+
+func (s *site) restart() {
+	s.origins = Origins{}
+	for channel, text := range s.last {
+		if _, label, _ := CutLabel(channel); IsOriginLabel(label) && text != Continued {
+			s.origins.Restore(channel, []uint64{SourceKey("meter:a")})
+		}
+	}
+}
+
+func TestOrigins(t *testing.T) {
+	// Each line is EVENT/TOPIC PAYLOAD > READINGS, or a command. Messages are 20 minutes apart.
+	for name, script := range map[string]string{
+		"events": `in/ {"c":21} > c=21
+			out/ {"c":-5,"wind":3} > c[event=out]=-5 wind=3 !sources:0
+			in/ {"c":21} > c=21
+			out/ {"c":-5} > c[event=out]=-5
+			out/ {"c":-5} > c[event=out]=-5
+			out/ {"c":-5} > c[event=out]=-5
+			restart
+			out/ {"c":-5,"wind":3} > c[event=out]=-5 wind=3
+			in/ {"c":21} > c=21
+			one
+			out/ {"c":-5} > c=-5 c[event=out]="` + Continued + `"
+			out/ {"c":-5} > c=-5`,
+		"moved": `/hall {"c":1} > c=1
+			/yard {"c":2} > c[topic=yard]=2 !sources:0
+			/yard {"c":3} > c[topic=yard]=3
+			/yard {"c":4} > c[topic=yard]=4
+			/yard {"c":5} > c=5 c[topic=yard]="` + Continued + `"
+			restart
+			/yard {"c":6} > c=6
+			/ha[ll {"c":7} > c[topic=hall~015f937e]=7 !sources:0`,
+		"ids": `/ {"id":12,"c":21} > c=21 id=12
+			/ {"id":77,"c":-18} > c=-18 id=77
+			/ {"id":12,"c":21} > c=21 id=12
+			/ {"id":77,"c":-18} > c[id=77]=-18 id=77 !sources:0
+			restart
+			/ {"id":77,"c":-18} > c[id=77]=-18 id=77
+			/ {"id":12,"c":21} > c=21 id=12`,
+		"numbered and resent": `e/ {"id":1,"c":1} > c=1 id=1
+			e/ {"id":2,"c":2} > c=2 id=2
+			e/ {"id":1,"c":1} > c=1 id=1
+			e/ {"id":2,"c":2} > c=2 id=2
+			e/ {"id":3,"c":3} > c=3 id=3`,
+		"a measurement called sensor": `/ {"sensor":5,"c":1} > c=1 sensor=5
+			/ {"sensor":9,"c":1} > c=1 sensor=9
+			/ {"sensor":5,"c":1} > c=1 sensor=5
+			/ {"sensor":9,"c":1} > c=1 sensor=9`,
+		"list": `/ {"ms":[{"m":"hall","E":1},{"m":"shed","E":2}]} > ms[0].E=1 ms[0].m="hall" ms[1].E=2 ms[1].m="shed" !list of ms:0
+			/ {"ms":[{"m":"shed","E":2}]} > ms[1].E=2 ms[1].m="shed"
+			/ {"ms":[{"m":"shed","E":2},{"m":"hall","E":1}]} > ms[1].E=2 ms[1].m="shed" ms[0].E=1 ms[0].m="hall" !list of ms:0`,
+		"list with roles": `/ {"p":[{"role":"duty","A":1},{"role":"idle","A":2}]} > p[0].A=1 p[0].role="duty" p[1].A=2 p[1].role="idle" !list of p:0
+			/ {"p":[{"role":"idle","A":1},{"role":"duty","A":2}]} > p[0].A=1 p[0].role="idle" p[1].A=2 p[1].role="duty" !list of p:0`,
+	} {
+		s := &site{now: arrived, last: map[string]string{}}
+		for line := range strings.Lines(script) {
+			switch line = strings.TrimSpace(line); line {
+			case "restart":
+				s.restart()
+			case "one":
+				s.meanings = Meanings{"c": {Sources: OneSource}}
+			default:
+				message, want, _ := strings.Cut(line, " > ")
+				from, payload, _ := strings.Cut(message, " ")
+				event, topic, _ := strings.Cut(from, "/")
+				if got := describe(s.send(Origin{event, topic}, payload)); got != want {
+					t.Errorf("%s: %s:\n got %s\nwant %s", name, message, got, want)
+				}
+			}
+		}
+	}
+}
+
+// Once each sensor has been heard, no channel changes its sensor, in any order and across restarts.
+func TestSensorsNeverShareAChannel(t *testing.T) {
+	for seed := range uint64(200) {
+		random := rand.New(rand.NewPCG(seed, 135))
+		s := &site{now: arrived, last: map[string]string{}}
+		sensors, byID := 2+random.IntN(6), seed%2 == 0
+		send := func(sensor int) string {
+			origin, payload := Origin{Event: fmt.Sprint("e", sensor)}, fmt.Sprintf(`{"c":%d}`, sensor)
+			if byID {
+				origin, payload = Origin{Event: "e"}, fmt.Sprintf(`{"c":%d,"id":%d}`, sensor, sensor)
+			}
+			return s.send(origin, payload).Values[0].Channel
+		}
+		for i := range 4 * sensors {
+			send(i % sensors)
+		}
+		owners := map[string]int{}
+		for range 200 {
+			if random.IntN(20) == 0 {
+				s.restart()
+			}
+			sensor := random.IntN(sensors)
+			channel := send(sensor)
+			if owner, known := owners[channel]; known && owner != sensor || len(owners) > sensors {
+				t.Fatalf("seed %d: sensor %d is in %s; the owners are %v", seed, sensor, channel, owners)
+			}
+			owners[channel] = sensor
+		}
+	}
+}
+
+func TestOriginsAreBounded(t *testing.T) {
+	numbered, named := &site{last: map[string]string{}}, &site{last: map[string]string{}}
+	for i := range 1000 {
+		numbered.send(Origin{}, fmt.Sprintf(`{"id":%d,"c":%d}`, i%256, i))
+		named.send(Origin{Event: fmt.Sprint(i)}, `{"c":1}`)
+	}
+	if len(numbered.last) != 2 || len(named.last) != maxOrigins+1 || len(named.origins.sets) != 1 {
+		t.Errorf("a message number makes %d channels, and changing names %d", len(numbered.last), len(named.last))
+	}
+}
+
+func BenchmarkSeparate(b *testing.B) {
+	var origins Origins
+	e := parseWith(nil, `{"temperature":21.5,"humidity":48,"rssi":-67,"volts":3.1,"pressure":1013}`)
+	e.From(Origin{Event: "status"})
+	for b.Loop() {
+		origins.Separate("meter:a12345", &e, 1)
+	}
+}
