@@ -41,7 +41,7 @@ func TestMatch(t *testing.T) {
 		template, topic string
 		want            Match // zero: no match
 	}{
-		{"site/+/{device}/data", "site/hall/m1/data", Match{Device: "m1", Suffix: "data"}},
+		{"site/+/{device}/data", "site/hall/m1/data", Match{Device: "m1", Suffix: "data", Levels: "hall"}},
 		{"site/+/{device}/data", "site/hall/m1/data/more", Match{}},
 		{"/sensor/{device}/data", "/sensor/SN-001/data", Match{Device: "SN-001", Suffix: "data"}},
 		{"/sensor/{device}/data", "sensor/SN-001/data", Match{}},

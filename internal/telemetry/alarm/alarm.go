@@ -105,6 +105,7 @@ type Alarm struct {
 	MutedUntil     time.Time `json:"muted_until,omitzero" doc:"A mute or the rule's hours hold back its messages until then, or did when it cleared."`
 
 	org       auth.OrgID
+	part      string // see Rule.Part
 	published string
 	grouped   bool // it is part of a storm, and has no alert of its own
 
@@ -113,7 +114,7 @@ type Alarm struct {
 }
 
 const columns = `org, id, rule, source, severity, summary, state, published, raised_at, cleared_at, acked_at, acked_by, comment, reason,
-	grouped, told, route_at, escalate_from, muted_until, found_at > 0`
+	grouped, told, route_at, escalate_from, muted_until, found_at > 0, part`
 
 func queryAlarms(ctx context.Context, tx *store.Tx, query string, args ...any) (all []Alarm, err error) {
 	if args, err = sealed.Args(ctx, tx, args...); err != nil {
@@ -123,7 +124,7 @@ func queryAlarms(ctx context.Context, tx *store.Tx, query string, args ...any) (
 		return row.Scan(&a.org, &a.ID, &a.Rule, &a.Source, &a.Severity, sealed.AlarmSummary.Into(&a.Summary, &a.org, &a.ID),
 			&a.State, &a.published, store.Time(&a.Raised), store.Time(&a.Cleared),
 			store.Time(&a.Acknowledged), &a.AcknowledgedBy, sealed.AlarmComment.Into(&a.Comment, &a.org, &a.ID), &a.Reason,
-			&a.grouped, &a.told, store.Time(&a.routeAt), store.Time(&a.escalateFrom), store.Time(&a.MutedUntil), &a.Late)
+			&a.grouped, &a.told, store.Time(&a.routeAt), store.Time(&a.escalateFrom), store.Time(&a.MutedUntil), &a.Late, &a.part)
 	}, query, args...)
 }
 

@@ -32,6 +32,7 @@ type board struct {
 	mu       sync.Mutex            // guards the fields below, and is held while changes are stored
 	loaded   bool                  // rules has the stored rules
 	rules    map[string][]*running // by channel; nil: everything is to be rebuilt
+	labelled []string              // the channels that have got parts since the rules were loaded
 	inFlight []tsdb.Reading        // they have been judged, but may not be in the history yet
 	settings history.Settings
 	coverage coverage
@@ -205,6 +206,11 @@ func (s *Service) followRecorder(b *board) (through int64) {
 // Observe applies an organisation's rules to the readings of new events.
 func (s *Service) Observe(ctx context.Context, org auth.OrgID, readings []tsdb.Reading) error {
 	return s.withBoard(ctx, org, func(ctx context.Context, b *board) error {
+		if added := withoutParts(readings, b.rules); added != nil {
+			if err := s.addParts(ctx, b, added); err != nil {
+				return err
+			}
+		}
 		var changes []change
 		unwatched := map[*running][]tsdb.Reading{}
 		for series := range b.watched(readings) {
@@ -247,6 +253,11 @@ func (s *Service) Stored(org auth.OrgID, err error) {
 func (b *board) observe(changes []change, r *running, w *watch, readings []tsdb.Reading) []change {
 	source := readings[0].Source
 	for event := range events(readings) {
+		if slices.ContainsFunc(event, hasEnded) {
+			r.put(source, w, w.pendingSince) // a watch that is being restored is not in the table yet
+			changes, *w = r.drop(changes, source, reasonContinued), watch{}
+			continue
+		}
 		if slices.ContainsFunc(event, isText) && r.ignoresTexts(source, w) {
 			event = slices.DeleteFunc(slices.Clone(event), isText)
 		}

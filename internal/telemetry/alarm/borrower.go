@@ -49,6 +49,9 @@ func (b *borrower) Observe(ctx context.Context, readings []tsdb.Reading, changed
 			return err
 		}
 	}
+	if _, err := b.addParts(ctx, readings); err != nil {
+		return err
+	}
 	outdated, err := b.judge(ctx, readings, nil)
 	if err != nil {
 		return err
@@ -71,12 +74,28 @@ func (b *borrower) catchUp(ctx context.Context, readings []tsdb.Reading, outdate
 		if err != nil {
 			return err
 		}
-		outdated, err = b.judge(ctx, readings, changed)
+		added, err := b.addParts(ctx, readings) // for a new rule
+		if err != nil {
+			return err
+		}
+		outdated, err = b.judge(ctx, readings, func(key loanKey) bool { return changed(key) || added(key) })
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// addParts has control start the parts that some readings need. It returns a test like that of update.
+func (b *borrower) addParts(ctx context.Context, readings []tsdb.Reading) (changed func(loanKey) bool, err error) {
+	channels := withoutParts(readings, b.byChannel)
+	if channels == nil {
+		return func(loanKey) bool { return false }, nil
+	}
+	if _, err := callAddParts.Call(ctx, b.conn, channels); err != nil {
+		return nil, err
+	}
+	return b.update(ctx)
 }
 
 // update fetches the changes, and returns a test for the watches that they concern.
@@ -138,7 +157,8 @@ func (b *borrower) judge(ctx context.Context, readings []tsdb.Reading, only func
 			if !found && r.members != nil && !r.members.Has(source) {
 				continue
 			}
-			if found && (held.Watch == nil || !b.mayIgnoreTexts(r, series) && held.Watch.absorb(r.on(source), series)) {
+			needsControl := b.mayIgnoreTexts(r, series) || slices.ContainsFunc(series, hasEnded)
+			if found && (held.Watch == nil || !needsControl && held.Watch.absorb(r.on(source), series)) {
 				continue
 			}
 			if kept == nil {

@@ -28,6 +28,7 @@ type pendingRecord struct {
 	Version int64  `json:"version"`
 	Source  string `json:"source"`
 	Since   int64  `json:"since"`
+	Part    string `json:"-"`
 }
 
 // checkpointEvery returns how often a checkpoint is due, or 0 if no rule depends on time.
@@ -73,10 +74,10 @@ func (b *board) insertPending(ctx context.Context, tx *store.Tx, all []pendingRe
 		q := iam.Statement{Args: []any{b.org, b.coverage.since}}
 		var rows []string
 		for _, p := range some {
-			rows = append(rows, "($1, $2, "+placeholders[any](&q, p.Rule, p.Source, p.Version, p.Since)+")")
+			rows = append(rows, "($1, $2, "+placeholders[any](&q, p.Rule, p.Source, p.Version, p.Since, p.Part)+")")
 		}
-		query := `INSERT INTO alarm_pending (org, epoch_ms, rule, source, version, since_ms) VALUES ` + strings.Join(rows, ", ") + `
-			ON CONFLICT (org, rule, source) DO UPDATE SET epoch_ms = $2, version = excluded.version, since_ms = excluded.since_ms`
+		query := `INSERT INTO alarm_pending (org, epoch_ms, rule, source, version, since_ms, part) VALUES ` + strings.Join(rows, ", ") + `
+			ON CONFLICT (org, rule, source, part) DO UPDATE SET epoch_ms = $2, version = excluded.version, since_ms = excluded.since_ms`
 		if err := store.Exec(ctx, tx, query, q.Args...); err != nil {
 			return err
 		}
@@ -88,8 +89,8 @@ func (b *board) insertPending(ctx context.Context, tx *store.Tx, all []pendingRe
 func (s *Service) deleteEnded(ctx context.Context, b *board) error {
 	for r := range b.all {
 		for some := range slices.Chunk(r.ended, s.batch) {
-			q := iam.Statement{Args: []any{b.org, r.Name}}
-			query := `DELETE FROM alarm_pending WHERE org = $1 AND rule = $2 AND ` + q.In("source", some)
+			q := iam.Statement{Args: []any{b.org, r.Name, r.Part}}
+			query := `DELETE FROM alarm_pending WHERE org = $1 AND rule = $2 AND part = $3 AND ` + q.In("source", some)
 			if err := s.DB.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, query, q.Args...) }); err != nil {
 				return err
 			}
@@ -111,7 +112,7 @@ func (b *board) takeStarted(limit int) (started []pendingRecord) {
 			w, _ := r.watches.get(source)
 			w.checkpointed = true
 			r.watches.put(&r.Rule, source, &w)
-			started = append(started, pendingRecord{r.Name, r.version().UnixMicro(), source, w.pendingSince})
+			started = append(started, pendingRecord{r.Name, r.version().UnixMicro(), source, w.pendingSince, r.Part})
 		}
 		r.started = map[string]bool{} // an emptied map keeps its memory
 	}

@@ -35,7 +35,7 @@ func (s *Service) clearRule(ctx context.Context, tx *store.Tx, org auth.OrgID, r
 	if err := store.Exec(ctx, tx, `DELETE FROM alarm_late WHERE org = $1 AND rule = $2`, org, r.Name); err != nil {
 		return err
 	}
-	sources, err := store.Column[string](ctx, tx, firingAfter, org, r.Name, "", s.batch)
+	sources, err := store.Column[string](ctx, tx, firingAfter, org, r.Name, "", s.batch, "")
 	if err != nil {
 		return err
 	}
@@ -61,10 +61,13 @@ func (s *Service) readCleanups(ctx context.Context, org auth.OrgID) (map[string]
 }
 
 func (s *Service) cleanUp(ctx context.Context, org auth.OrgID, c cleanup) error {
-	err := s.eachFiring(ctx, org, c.rule, func(sources []string) error {
+	if err := s.cleanUpParts(ctx, org, c); err != nil {
+		return err
+	}
+	err := s.eachFiring(ctx, org, &Rule{Name: c.rule}, func(sources []string) error {
 		return s.withBoard(ctx, org, func(ctx context.Context, b *board) error {
 			for r := range b.all {
-				if r.Name == c.rule {
+				if r.Name == c.rule && !r.isPart() {
 					return s.review(ctx, b, r, sources) // the successor rule distinguishes its own alarms from the old ones
 				}
 			}

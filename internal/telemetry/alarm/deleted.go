@@ -27,7 +27,8 @@ func (s *Service) setAside(ctx context.Context, tx *store.Tx, org auth.OrgID, na
 
 // clearStanding clears the standing alarms of a source, and returns their number.
 func (s *Service) clearStanding(ctx context.Context, tx *store.Tx, org auth.OrgID, source, reason string) (int, error) {
-	rules, err := store.Column[string](ctx, tx, `SELECT rule FROM alarm WHERE org = $1 AND source = $2 AND cleared_at + 0 = 0`, org, source)
+	const q = `SELECT rule, part FROM alarm WHERE org = $1 AND source = $2 AND cleared_at + 0 = 0`
+	rules, err := store.Collect(ctx, tx, func(r *Rule) []any { return []any{&r.Name, &r.Part} }, q, org, source)
 	if err != nil {
 		return 0, err
 	}
@@ -35,7 +36,7 @@ func (s *Service) clearStanding(ctx context.Context, tx *store.Tx, org auth.OrgI
 		return len(rules), nil // the audit record of an alarm's end would end the dry run
 	}
 	for _, rule := range rules {
-		if err := s.clear(ctx, tx, org, &Rule{Name: rule}, change{source: source, reason: reason}); err != nil {
+		if err := s.clear(ctx, tx, org, &rule, change{source: source, reason: reason}); err != nil {
 			return 0, err
 		}
 	}

@@ -180,7 +180,7 @@ func (s *Service) routeAgain(ctx context.Context, b *board, alarms []Alarm) erro
 	for name, some := range sources {
 		err := s.withBoard(ctx, b.org, func(ctx context.Context, b *board) error {
 			for r := range b.all {
-				if r.Name == name {
+				if r.Name == name && !r.isPart() {
 					return s.routeStored(ctx, r, contacts, some)
 				}
 			}
@@ -213,8 +213,9 @@ func (s *Service) routeStored(ctx context.Context, r *running, contacts []*alert
 		}
 		for _, a := range alarms {
 			n := a.storedNotice()
-			n.Channel = r.Channel
-			labelNotice(&n, &r.Rule, displays[a.Source])
+			own := r.forPart(a.part)
+			n.Channel = own.Channel
+			labelNotice(&n, &own, withLabel(displays[a.Source], a.part))
 			if err := x.routeAndUpdate(ctx, a, n); err != nil {
 				return err
 			}

@@ -48,8 +48,9 @@ func (f forAlerts) Current(ctx context.Context, org auth.OrgID, id string) (now 
 		now = alert.CurrentAlarm{Source: a.Source, Active: a.State == Active, Severity: alert.Severity(a.Severity),
 			Raised: a.Raised, Cleared: a.Cleared, Notice: a.storedNotice()}
 		now.Notice.Reason = a.Reason
-		const successor = `SELECT COALESCE(MAX(id), '') FROM alarm WHERE org = $1 AND rule = $2 AND source = $3 AND cleared_at = 0 AND id || '' <> $4`
-		if now.Successor, err = store.Value[string](ctx, tx, successor, org, a.Rule, a.Source, id); err != nil {
+		const successor = `SELECT COALESCE(MAX(id), '') FROM alarm WHERE org = $1 AND rule = $2 AND source = $3 AND cleared_at = 0
+			AND part = $5 AND id || '' <> $4`
+		if now.Successor, err = store.Value[string](ctx, tx, successor, org, a.Rule, a.Source, id, a.part); err != nil {
 			return err
 		}
 		facts, err := devices.ReadFacts(ctx, tx, org, now.Source)

@@ -109,6 +109,9 @@ func (r *Rule) stoppedAlert(org auth.OrgID) alert.Alert {
 
 // followGroup raises an alert when a rule's group or device is gone, and resolves it if a restore brings that back.
 func (s *Service) followGroup(ctx context.Context, b *board, r *running) error {
+	if r.isPart() {
+		return nil
+	}
 	isGone, err := r.groupIsGone(ctx, s.DB, b.org)
 	isGone = isGone || len(r.Reused) > 0
 	if err != nil || isGone == r.stopped {

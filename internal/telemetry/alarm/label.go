@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 // displays returns a function that looks up how a device's type describes a channel, if it does. If that
@@ -33,8 +34,23 @@ func (s *Service) displays(ctx context.Context, org auth.OrgID) func(source, cha
 		if display, found := ofType[typ][channel]; found {
 			return &display
 		}
+		for plain := range reading.PlainNames(channel) {
+			if display, found := ofType[typ][plain]; found {
+				return withLabel(&display, channel[len(plain):])
+			}
+		}
 		return nil
 	}
+}
+
+// withLabel returns the display of a channel for one of its parts. Both may be empty.
+func withLabel(display *history.Display, part string) *history.Display {
+	if display == nil || display.Label == "" || part == "" {
+		return display
+	}
+	own := *display
+	own.Label += " " + part
+	return &own
 }
 
 // labelNotice adds the channel's label, unit and state name, unless display is nil.

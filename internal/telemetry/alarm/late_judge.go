@@ -42,12 +42,13 @@ func (s *Service) judgeLate(ctx context.Context, b *board) error {
 	if !hasLate || through == 0 {
 		return nil
 	}
-	waiting, err := store.Column[string](ctx, s.DB, `SELECT DISTINCT rule FROM alarm_late WHERE org = $1`, b.org)
+	const parts = `SELECT DISTINCT rule, part FROM alarm_late WHERE org = $1`
+	waiting, err := store.Collect(ctx, s.DB, func(x *[2]string) []any { return []any{&x[0], &x[1]} }, parts, b.org)
 	if err != nil {
 		return err
 	}
 	for _, r := range rules {
-		if !slices.Contains(waiting, r.Name) {
+		if !slices.Contains(waiting, [2]string{r.Name, r.Part}) {
 			continue
 		}
 		if err := s.judgeLateOf(ctx, b, r, through); err != nil && !errors.Is(err, errReplaced) {
@@ -63,11 +64,11 @@ func (s *Service) judgeLate(ctx context.Context, b *board) error {
 }
 
 func (s *Service) judgeLateOf(ctx context.Context, b *board, r *running, through int64) error {
-	const due = `SELECT source FROM alarm_late WHERE org = $1 AND rule = $2 AND source > $3 GROUP BY source
+	const due = `SELECT source FROM alarm_late WHERE org = $1 AND rule = $2 AND source > $3 AND part = $8 GROUP BY source
 		HAVING MIN(retry_ms) <= $4 AND (MAX(arrived_ms) <= $5 OR MIN(first_ms) <= $6) ORDER BY source LIMIT $7`
 	paused, overdue := through-history.LatePause.Milliseconds(), through-history.MaxLateWait.Milliseconds()
 	for after := ""; ; {
-		sources, err := store.Column[string](ctx, s.DB, due, b.org, r.Name, after, through, paused, overdue, s.batch)
+		sources, err := store.Column[string](ctx, s.DB, due, b.org, r.Name, after, through, paused, overdue, s.batch, r.Part)
 		if err != nil || len(sources) == 0 {
 			return err
 		}
@@ -87,9 +88,9 @@ func (s *Service) judgeLateOf(ctx context.Context, b *board, r *running, through
 // readLateCase reads the lateCase of a source. It postpones a channel that cannot be read, so that other channels are not delayed.
 func (s *Service) readLateCase(ctx context.Context, r *running, source string, through int64) (lateCase, error) {
 	c := lateCase{source: source, first: through, keepFrom: stillOpen}
-	const q = `SELECT from_ms, to_ms, first_ms, arrived_ms FROM alarm_late WHERE org = $1 AND rule = $2 AND source = $3 ORDER BY hour`
+	const q = `SELECT from_ms, to_ms, first_ms, arrived_ms FROM alarm_late WHERE org = $1 AND rule = $2 AND source = $3 AND part = $4 ORDER BY hour`
 	fields := func(p *latePeriod) []any { return []any{&p.from, &p.to, &p.first, &p.arrived} }
-	periods, err := store.Collect(ctx, s.DB, fields, q, r.board.org, r.Name, source)
+	periods, err := store.Collect(ctx, s.DB, fields, q, r.board.org, r.Name, source, r.Part)
 	if err != nil {
 		return c, err
 	}
@@ -130,15 +131,15 @@ func (s *Service) decideLate(ctx context.Context, r *running, cases []lateCase, 
 		return err
 	}
 	return s.DB.Update(ctx, func(tx *store.Tx) error {
-		const own = ` WHERE org = $1 AND rule = $2 AND source = $3 AND arrived_ms < $4` // the history may have lacked later readings
+		const own = ` WHERE org = $1 AND rule = $2 AND source = $3 AND arrived_ms < $4 AND part = $6` // the history may have lacked later readings
 		for _, c := range cases {
-			if err := store.Exec(ctx, tx, `DELETE FROM alarm_late`+own+` AND to_ms < $5`, org, r.Name, c.source, through, c.keepFrom); err != nil {
+			if err := store.Exec(ctx, tx, `DELETE FROM alarm_late`+own+` AND to_ms < $5`, org, r.Name, c.source, through, c.keepFrom, r.Part); err != nil {
 				return err
 			}
 			if c.keepFrom == stillOpen {
 				continue
 			}
-			if err := store.Exec(ctx, tx, `UPDATE alarm_late SET retry_ms = $5`+own, org, r.Name, c.source, through, c.retry); err != nil {
+			if err := store.Exec(ctx, tx, `UPDATE alarm_late SET retry_ms = $5`+own, org, r.Name, c.source, through, c.retry, r.Part); err != nil {
 				return err
 			}
 		}
@@ -218,9 +219,9 @@ func (s *Service) readAlarmTimes(ctx context.Context, r *running, c *lateCase) (
 	}
 	const due = `CASE reading_ms WHEN 0 THEN raised_at / 1000 ELSE reading_ms END`
 	const q = `SELECT id, ` + due + `, raised_at / 1000, cleared_at / 1000, found_at > 0 FROM alarm
-		WHERE org = $1 AND rule = $2 AND source = $3 AND ` + due + ` >= $4 ORDER BY 2`
+		WHERE org = $1 AND rule = $2 AND source = $3 AND part = $5 AND ` + due + ` >= $4 ORDER BY 2`
 	fields := func(a *alarmTimes) []any { return []any{&a.id, &a.due, &a.raised, &a.cleared, &a.late} }
-	return store.Collect(ctx, s.DB, fields, q, r.board.org, r.Name, c.source, c.excursions[0].began)
+	return store.Collect(ctx, s.DB, fields, q, r.board.org, r.Name, c.source, c.excursions[0].began, r.Part)
 }
 
 // correctTimes corrects the times of an alarm that was found in a partial upload, once the rest has arrived. Nobody is notified again.

@@ -127,9 +127,9 @@ func (s *Service) Computed(ctx context.Context, org auth.OrgID, values []tsdb.Re
 
 // A latePeriod is a row of alarm_late. Its times are Unix milliseconds.
 type latePeriod struct {
-	rule, source   string
-	hour, from, to int64 // by the device's clock
-	first, arrived int64 // when its first and its last reading arrived
+	rule, part, source string
+	hour, from, to     int64 // by the device's clock
+	first, arrived     int64 // when its first and its last reading arrived
 }
 
 // periodsOf returns a period for each hour of some readings.
@@ -139,7 +139,7 @@ func periodsOf(key watchKey, readings []tsdb.Reading) (all []latePeriod) {
 		hour := x.Time / time.Hour.Milliseconds()
 		if _, known := places[hour]; !known {
 			places[hour] = len(all)
-			all = append(all, latePeriod{key.rule.Name, key.source, hour, x.Time, x.Time, x.Arrived, x.Arrived})
+			all = append(all, latePeriod{key.rule.Name, key.rule.Part, key.source, hour, x.Time, x.Time, x.Arrived, x.Arrived})
 		}
 		p := &all[places[hour]]
 		p.from, p.to, p.arrived = min(p.from, x.Time), max(p.to, x.Time), max(p.arrived, x.Arrived)
@@ -159,8 +159,11 @@ func (s *Service) storeLateNotes(ctx context.Context, b *board) error {
 		periods = append(periods, periodsOf(key, times)...)
 	}
 	for key, from := range notes.setBack {
-		const q = `DELETE FROM alarm_late WHERE org = $1 AND rule = $2 AND source = $3 AND from_ms >= $4`
-		if err := s.DB.Update(ctx, func(tx *store.Tx) error { return store.Exec(ctx, tx, q, b.org, key.rule.Name, key.source, from) }); err != nil {
+		const q = `DELETE FROM alarm_late WHERE org = $1 AND rule = $2 AND source = $3 AND from_ms >= $4 AND part = $5`
+		forget := func(tx *store.Tx) error {
+			return store.Exec(ctx, tx, q, b.org, key.rule.Name, key.source, from, key.rule.Part)
+		}
+		if err := s.DB.Update(ctx, forget); err != nil {
 			return err
 		}
 	}
@@ -174,13 +177,13 @@ func (s *Service) storeLateNotes(ctx context.Context, b *board) error {
 }
 
 func insertLate(ctx context.Context, tx *store.Tx, org auth.OrgID, periods []latePeriod) error {
-	const q = `INSERT INTO alarm_late (org, rule, source, hour, from_ms, to_ms, first_ms, arrived_ms)
-		SELECT id, $2, $3, $4, $5, $6, $7, $8 ` + records.FromOrg + `
-		ON CONFLICT (org, rule, source, hour) DO UPDATE SET arrived_ms = $8, retry_ms = 0,
+	const q = `INSERT INTO alarm_late (org, rule, source, hour, from_ms, to_ms, first_ms, arrived_ms, part)
+		SELECT id, $2, $3, $4, $5, $6, $7, $8, $9 ` + records.FromOrg + `
+		ON CONFLICT (org, rule, source, part, hour) DO UPDATE SET arrived_ms = $8, retry_ms = 0,
 			from_ms = CASE WHEN $5 < alarm_late.from_ms THEN $5 ELSE alarm_late.from_ms END,
 			to_ms = CASE WHEN $6 > alarm_late.to_ms THEN $6 ELSE alarm_late.to_ms END`
 	for _, p := range periods {
-		if err := store.Exec(ctx, tx, q, org, p.rule, p.source, p.hour, p.from, p.to, p.first, p.arrived); err != nil {
+		if err := store.Exec(ctx, tx, q, org, p.rule, p.source, p.hour, p.from, p.to, p.first, p.arrived, p.part); err != nil {
 			return err
 		}
 	}

@@ -30,6 +30,9 @@ func (s *Service) Lend(org auth.OrgID, m *rpc.Mux) history.Lender {
 	l := &lender{s: s, b: s.board(org), recalled: map[loanKey]bool{}}
 	callUpdate.Handle(m, l.update)
 	callRefer.Handle(m, l.refer)
+	callAddParts.Handle(m, func(ctx context.Context, channels []string) (struct{}, error) {
+		return struct{}{}, s.withBoard(ctx, org, func(ctx context.Context, b *board) error { return s.addParts(ctx, b, channels) })
+	})
 	l.b.mu.Lock()
 	defer l.b.mu.Unlock()
 	l.b.lenders = append(l.b.lenders, l)

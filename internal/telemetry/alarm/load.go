@@ -35,21 +35,28 @@ func (s *Service) load(ctx context.Context, b *board) error {
 		}
 		s.followRecorder(b)
 	}
+	if rules, err = s.withParts(ctx, b, rules); err != nil {
+		return err
+	}
 	b.version.Add(1)
 	old := b.rules
 	b.rules, b.loaded = map[string][]*running{}, true
 	var fresh []*running
+	wholes := map[string]*running{} // by name
 	for _, rule := range rules {
 		i := slices.IndexFunc(old[rule.Channel], func(r *running) bool {
-			return r.Name == rule.Name && r.version().Equal(rule.version()) && slices.Equal(r.Reused, rule.Reused)
+			return r.Name == rule.Name && r.Part == rule.Part && r.version().Equal(rule.version()) && slices.Equal(r.Reused, rule.Reused)
 		})
-		b.lastID++
-		r := &running{Rule: rule, board: b, id: b.lastID, loading: true, started: map[string]bool{},
-			recent: map[string]time.Time{}, bursts: map[string]*burst{}, countLimits: map[string]time.Time{}}
+		r := b.newRunning(rule)
 		if i >= 0 {
 			r = old[rule.Channel][i]
 		} else {
 			fresh = append(fresh, r)
+		}
+		if r.isPart() {
+			r.shareWith(wholes[r.Name])
+		} else {
+			wholes[r.Name] = r
 		}
 		b.rules[r.Channel] = append(b.rules[r.Channel], r)
 	}
@@ -60,6 +67,12 @@ func (s *Service) load(ctx context.Context, b *board) error {
 		}
 	}
 	return s.apply(ctx, b.org, l.changes)
+}
+
+func (b *board) newRunning(rule Rule) *running {
+	b.lastID++
+	return &running{Rule: rule, board: b, id: b.lastID, loading: true, started: map[string]bool{},
+		recent: map[string]time.Time{}, bursts: map[string]*burst{}, countLimits: map[string]time.Time{}}
 }
 
 // A loader builds watches from what is stored, and collects the changes that follow.
@@ -114,7 +127,7 @@ func (l *loader) start(ctx context.Context, r *running) error {
 
 // eachSource calls fn with the sources that have a rule's channel or one of its alarms. Some come twice.
 func (s *Service) eachSource(ctx context.Context, org auth.OrgID, r Rule, fn func([]string) error) error {
-	if err := s.eachFiring(ctx, org, r.Name, fn); err != nil {
+	if err := s.eachFiring(ctx, org, &r, fn); err != nil {
 		return err
 	}
 	if r.Source != "" {
@@ -247,9 +260,21 @@ func (l *loader) restore(ctx context.Context, r *running, source string, w *watc
 	case inFlight != nil && !last.is(inFlight[len(inFlight)-1]):
 		w.timeline = last.timeline()
 		l.changes = l.b.observe(l.changes, r, w, inFlight)
+		if hasEnded(inFlight[len(inFlight)-1]) {
+			return nil
+		}
+	case hasEnded(last.Reading):
+		r.put(source, w, since)
+		l.changes = r.dropUnlent(l.changes, source, reasonContinued)
+		return nil
 	case last.Arrived != 0:
 		l.judgeLatest(r, w, last)
 	case r.Source != "" && !r.Retired:
+		if r.Silent != 0 && !w.firing {
+			if labelled, err := l.s.hasOnlyParts(ctx, l.b.org, name); err != nil || labelled {
+				return err
+			}
+		}
 		w.heard = max(w.heard, r.version().UnixMilli()) // it can be silent before its first reading
 	case r.Silent != 0 && !w.firing && !last.imported:
 		return nil // its channel was deleted

@@ -13,8 +13,9 @@ import (
 // copy as it was before them. It also returns a copy before control's time can reach the watch's deadline.
 // So every alarm is decided in control, on the same state as without partitions.
 const (
-	callUpdate rpc.Method[struct{}, loanUpdate] = "alarms.update"
-	callRefer  rpc.Method[[]referral, verdicts] = "alarms.refer"
+	callUpdate   rpc.Method[struct{}, loanUpdate] = "alarms.update"
+	callRefer    rpc.Method[[]referral, verdicts] = "alarms.refer"
+	callAddParts rpc.Method[[]string, struct{}]   = "alarms.parts"
 )
 
 // A loanKey names the watch of a running rule for a source.

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
 // During returns the alarms that were active at any time in a half-open interval, oldest first. It includes those within the actor's reach
@@ -112,7 +113,11 @@ func (s *Service) LimitSet(ctx context.Context, a iam.Actor, org auth.OrgID) (Li
 // Range returns the interval in which a source's channel violates no rule. An end without a limit is infinite.
 func (set LimitSet) Range(source, channel string) (lowest, highest float64) {
 	lowest, highest = math.Inf(-1), math.Inf(1)
-	for _, x := range set.byChannel[channel] {
+	rules := set.byChannel[channel]
+	for plain := range reading.PlainNames(channel) {
+		rules = slices.Concat(rules, set.byChannel[plain])
+	}
+	for _, x := range rules {
 		if !set.within.Has(source) || !x.rule.selects(source, x.members) {
 			continue
 		}

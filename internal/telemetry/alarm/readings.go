@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
+	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -43,6 +44,13 @@ func (s *Service) fillReadings(ctx context.Context, x *alert.Readings, org auth.
 	}
 	rule = *rule.on(raised.Device)
 	x.Hours = rule.Hours
+	if strings.HasPrefix(raised.Condition, rule.Channel+"[") {
+		parts, err := store.Column[string](store.ForOrg(ctx, string(org)), s.DB, `SELECT part FROM alarm WHERE org = $1 AND id = $2`, org, raised.ID)
+		if err != nil || len(parts) == 0 {
+			return err
+		}
+		rule = rule.forPart(parts[0])
+	}
 	unchanged := rule.PublicCondition() == raised.Condition
 	if !unchanged && !strings.HasPrefix(raised.Condition, rule.Channel+" ") {
 		return nil // the rule watches another channel now

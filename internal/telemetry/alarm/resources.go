@@ -18,7 +18,7 @@ var Resources = []resource.Resource{{
 	Views:   "org/alarm-export org/alarm-rules/*/explain org/alarms/*/notifications",
 	Actions: "alarm.acknowledge alarm.clear alarm.create alarm.delete alarm.raise alarm.reopen alarm.update",
 	Tables: resource.Tables{Org: "alarm alarm_bundle alarm_checkpoint alarm_cleanup alarm_late alarm_pending alarm_rule alarm_storm",
-		Large: map[string]string{"alarm": "id", "alarm_late": "rule, source, hour", "alarm_pending": "rule, source"}},
+		Large: map[string]string{"alarm": "id", "alarm_late": "rule, source, part, hour", "alarm_pending": "rule, source, part"}},
 	DeviceRows: []resource.DeviceRows{
 		{Table: "alarm", Note: "setAside erases them"},
 		{Table: "alarm_late", Note: "setAside erases them"},

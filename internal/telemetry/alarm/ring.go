@@ -149,7 +149,11 @@ func (s *Service) raiseBatch(ctx context.Context, tx *store.Tx, org auth.OrgID, 
 			return err
 		}
 	}
-	if err := s.reportTransitions(ctx, tx, org, r.Name, batch...); err != nil {
+	alone, err := withoutOtherAlarms(ctx, tx, org, &r.Rule, batch...)
+	if err != nil {
+		return err
+	}
+	if err := s.reportTransitions(ctx, tx, org, r.Name, alone...); err != nil {
 		return err
 	}
 	return x.saveBundles(ctx)
@@ -247,7 +251,7 @@ func (a Alarm) notice(channel, condition string, x *tsdb.Reading) alert.AlarmNot
 // raise routes and stores new alarms.
 func (x *router) raise(ctx context.Context, changes []change, grouped bool) error {
 	r, org := x.rule, x.rule.board.org
-	q := iam.Statement{Args: []any{org, r.Name, string(r.Severity), grouped}}
+	q := iam.Statement{Args: []any{org, r.Name, string(r.Severity), grouped, r.Part}}
 	rows := make([]string, len(changes))
 	for i, c := range changes {
 		a, n, err := x.newAlarm(ctx, c, grouped)
@@ -258,9 +262,9 @@ func (x *router) raise(ctx context.Context, changes []change, grouped bool) erro
 			return err
 		}
 		values := append(a.routingValues(), a.ID, a.Source, sealed.AlarmSummary.Arg(a.Summary, org, a.ID), c.at, c.heard*1000, c.due)
-		rows[i] = `($1, $2, $3, $4, 'active', FALSE, ` + placeholders(&q, values...) + `)`
+		rows[i] = `($1, $2, $3, $4, $5, 'active', FALSE, ` + placeholders(&q, values...) + `)`
 	}
-	const insert = `INSERT INTO alarm (org, rule, severity, grouped, state, notified, told, route_at, escalate_from, muted_until,
+	const insert = `INSERT INTO alarm (org, rule, severity, grouped, part, state, notified, told, route_at, escalate_from, muted_until,
 		id, source, summary, raised_at, reading_at, reading_ms) VALUES `
 	return sealed.Exec(ctx, x.tx, insert+strings.Join(rows, ", "), q.Args...)
 }
@@ -269,7 +273,7 @@ func (x *router) raise(ctx context.Context, changes []change, grouped bool) erro
 func (x *router) newAlarm(ctx context.Context, c change, grouped bool) (Alarm, alert.AlarmNotice, error) {
 	r := x.rule
 	a := Alarm{ID: strings.ToLower(rand.Text()[:10]), Rule: r.Name, Source: c.source, Severity: string(r.Severity), State: Active,
-		Raised: time.UnixMicro(c.at), org: r.board.org, grouped: grouped, told: toldList{}}
+		Raised: time.UnixMicro(c.at), org: r.board.org, part: r.Part, grouped: grouped, told: toldList{}}
 	if grouped {
 		a.ID = strconv.FormatInt(c.at, 36) + a.ID[:4] // in order, so that a batch writes to few pages of the index
 	}
@@ -308,10 +312,9 @@ func (s *Service) stamp() int64 {
 
 // clear ends the firing alarm of a rule for c's source.
 func (s *Service) clear(ctx context.Context, tx *store.Tx, org auth.OrgID, r *Rule, c change) error {
-	const where = `org = $1 AND rule = $2 AND cleared_at = 0 AND source = $6`
-	args := []any{org, r.Name, cmp.Or(c.at, s.stamp()), c.heard * 1000, c.reason, c.source}
+	const where = `org = $1 AND rule = $2 AND cleared_at = 0 AND source = $6 AND part = $7`
+	args := []any{org, r.Name, cmp.Or(c.at, s.stamp()), c.heard * 1000, c.reason, c.source, r.Part}
 	tx.Announce(store.Change{Org: string(org), Kind: store.Alarms})
-	tx.OnCommit(func() { s.board(org).noteCleared(r.Name, c.source) })
 	all, err := queryAlarms(ctx, tx, `UPDATE alarm SET state = 'cleared', cleared_at = $3, reading_at = $4, reason = $5 WHERE `+where+` RETURNING `+columns, args...)
 	if err != nil {
 		return err
@@ -323,7 +326,7 @@ func (s *Service) clear(ctx context.Context, tx *store.Tx, org auth.OrgID, r *Ru
 		if err := s.tellCleared(ctx, tx, a, n); err != nil {
 			return err
 		}
-		if err := s.reportTransitions(ctx, tx, org, r.Name, c); err != nil {
+		if err := s.reportCleared(ctx, tx, org, r, c); err != nil {
 			return err
 		}
 		detail := map[string]any{"rule": a.Rule}

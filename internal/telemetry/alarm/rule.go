@@ -53,6 +53,8 @@ type Rule struct {
 	ChannelUnit string `json:"-"`
 	// Retired says that the history of Source was deleted, so its silence counts only after a new reading.
 	Retired bool `json:"retired,omitempty"`
+	// Part is the label at the end of Channel, in the copy of a rule that runs for one labelled channel. See parts.go.
+	Part string `json:"-" cbor:"part,omitempty"`
 	// Warning says why the rule cannot raise an alarm as things are.
 	Warning string `json:"-"`
 	// Audience is set for callers who may see all contacts.

@@ -35,6 +35,7 @@ const (
 	reasonDeviceDisabled = "its device was disabled"
 	reasonHistoryDeleted = "its history was deleted"
 	reasonFormulaRemoved = "its formula was removed"
+	reasonContinued      = "its readings go on in the channel without the label"
 	reasonCrossed        = "its value went beyond the other limit"
 )
 
@@ -125,7 +126,7 @@ func diffMembers(before, after *devices.Matcher) (changed []string) {
 
 // clearOrphans clears a rule's alarms of deleted devices.
 func (s *Service) clearOrphans(ctx context.Context, b *board, r *running) error {
-	return s.eachFiring(ctx, b.org, r.Name, func(sources []string) error {
+	return s.eachFiring(ctx, b.org, &r.Rule, func(sources []string) error {
 		found, err := devices.Of(b.org, "", "").Among(ctx, s.DB, records.SplitNames(sources))
 		if err != nil || len(found) == len(sources) {
 			return err
@@ -189,7 +190,7 @@ func (s *Service) Uncomputed(ctx context.Context, org auth.OrgID, typ, channel s
 			if r.Channel != channel {
 				continue
 			}
-			err := s.eachFiring(ctx, org, r.Name, func(sources []string) error {
+			err := s.eachFiring(ctx, org, &r.Rule, func(sources []string) error {
 				sources = slices.DeleteFunc(slices.Clone(sources), func(source string) bool { return !strings.HasPrefix(source, typ+":") })
 				l := s.newLoader(b)
 				if r.loading { // they may have no watches yet

@@ -159,7 +159,7 @@ func (s *Service) clearDisabled(ctx context.Context, b *board, r *running) error
 	if r.Silent == 0 {
 		return nil
 	}
-	return s.eachFiring(ctx, b.org, r.Name, func(sources []string) error {
+	return s.eachFiring(ctx, b.org, &r.Rule, func(sources []string) error {
 		facts, err := devices.ReadFacts(ctx, s.DB, b.org, sources...)
 		if err != nil {
 			return err

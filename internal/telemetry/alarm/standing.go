@@ -94,15 +94,19 @@ func (s *Service) readStanding(ctx context.Context, org auth.OrgID) (nameset.Set
 	}
 	var names []string
 	for _, rule := range rules {
-		err := s.eachFiring(ctx, org, rule, func(sources []string) error {
+		read := func(after string) ([]string, error) {
+			const ofAllParts = `SELECT source FROM alarm WHERE org = $1 AND rule = $2 AND cleared_at = 0 AND source > $3 ORDER BY source LIMIT $4`
+			return store.Column[string](ctx, s.DB, ofAllParts, org, rule, after, s.batch)
+		}
+		add := func(sources []string) error {
 			for _, source := range sources {
 				if name, ok := standingName(source, rule); ok {
 					names = append(names, name)
 				}
 			}
 			return nil
-		})
-		if err != nil {
+		}
+		if err := s.eachPage(add, read); err != nil {
 			return nameset.Set{}, err
 		}
 	}

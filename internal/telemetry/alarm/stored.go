@@ -34,8 +34,8 @@ type storedState struct {
 func (l *loader) readStates(ctx context.Context, r *running, sources []string) (map[string]storedState, error) {
 	states := map[string]storedState{}
 	for some := range slices.Chunk(sources, rowsAtOnce) {
-		q := iam.Statement{Args: []any{l.b.org, r.Name, r.version().UnixMicro(), l.b.coverage.since}}
-		where := ` WHERE org = $1 AND rule = $2 AND ` + q.In("source", some)
+		q := iam.Statement{Args: []any{l.b.org, r.Name, r.version().UnixMicro(), l.b.coverage.since, r.Part}}
+		where := ` WHERE org = $1 AND rule = $2 AND part = $5 AND ` + q.In("source", some)
 		query := `SELECT source, MAX(CASE cleared_at WHEN 0 THEN raised_at ELSE 0 END), MAX(reading_at), FALSE, 0 FROM alarm` + where + ` GROUP BY source
 			UNION ALL SELECT source, 0, 0, TRUE, CASE WHEN version = $3 AND epoch_ms = $4 THEN since_ms ELSE 0 END FROM alarm_pending` + where
 		merge := func(rows *sql.Rows) error {
@@ -60,13 +60,20 @@ func (l *loader) readStates(ctx context.Context, r *running, sources []string) (
 	return states, nil
 }
 
-// firingAfter selects a page of the sources with a standing alarm of a rule.
-const firingAfter = `SELECT source FROM alarm WHERE org = $1 AND rule = $2 AND cleared_at = 0 AND source > $3 ORDER BY source LIMIT $4`
+// firingAfter selects a page of the sources with a standing alarm of one part of a rule.
+const firingAfter = `SELECT source FROM alarm WHERE org = $1 AND rule = $2 AND cleared_at = 0 AND source > $3 AND part = $5 ORDER BY source LIMIT $4`
 
-// eachFiring calls fn with the sources that have a standing alarm of a rule, a batch at a time.
-func (s *Service) eachFiring(ctx context.Context, org auth.OrgID, rule string, fn func([]string) error) error {
+// eachFiring calls fn with the sources that have a standing alarm of a rule, a batch at a time. The rule's other parts do not count.
+func (s *Service) eachFiring(ctx context.Context, org auth.OrgID, r *Rule, fn func([]string) error) error {
+	return s.eachPage(fn, func(after string) ([]string, error) {
+		return store.Column[string](ctx, s.DB, firingAfter, org, r.Name, after, s.batch, r.Part)
+	})
+}
+
+// eachPage calls fn with the sorted sources that read returns, a batch at a time.
+func (s *Service) eachPage(fn func([]string) error, read func(after string) ([]string, error)) error {
 	for after := ""; ; {
-		sources, err := store.Column[string](ctx, s.DB, firingAfter, org, rule, after, s.batch)
+		sources, err := read(after)
 		if err != nil || len(sources) == 0 {
 			return err
 		}

@@ -63,7 +63,7 @@ func (s *Service) growStorm(ctx context.Context, tx *store.Tx, r *running, raise
 		ON CONFLICT (org, rule) DO UPDATE SET severity = $3, wording = $4, raised = alarm_storm.raised + $5, raised_at = $6,
 			due_at = CASE WHEN alarm_storm.raised = alarm_storm.notified AND alarm_storm.due_at < $7 THEN $7 ELSE alarm_storm.due_at END`
 	now := s.now()
-	err = store.Exec(ctx, tx, q, org, r.Name, string(r.Severity), r.PublicCondition(), raised, now.UnixMicro(), now.Add(groupWait).UnixMicro(), id)
+	err = store.Exec(ctx, tx, q, org, r.Name, string(r.Severity), r.whole().PublicCondition(), raised, now.UnixMicro(), now.Add(groupWait).UnixMicro(), id)
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (s *Service) growStorm(ctx context.Context, tx *store.Tx, r *running, raise
 func (s *Service) clearGrouped(ctx context.Context, tx *store.Tx, org auth.OrgID, batch []change) (singles []change, err error) {
 	rule, reason := batch[0].rule.Name, batch[0].reason
 	for some := range slices.Chunk(batch, rowsAtOnce) {
-		q := iam.Statement{Args: []any{org, rule, s.stamp(), reason}}
+		q := iam.Statement{Args: []any{org, rule, s.stamp(), reason, batch[0].rule.Part}}
 		var sources, heard []string
 		for _, c := range some {
 			source := q.Arg(c.source)
@@ -82,14 +82,13 @@ func (s *Service) clearGrouped(ctx context.Context, tx *store.Tx, org auth.OrgID
 			heard = append(heard, "WHEN "+source+" THEN "+q.Arg(c.heard*1000))
 		}
 		query := `UPDATE alarm SET state = 'cleared', cleared_at = $3, reason = $4, reading_at = CASE source ` + strings.Join(heard, " ") + ` ELSE reading_at END
-			WHERE org = $1 AND rule = $2 AND cleared_at = 0 AND grouped AND told NOT LIKE '%` + toContact + `%'
+			WHERE org = $1 AND rule = $2 AND cleared_at = 0 AND part = $5 AND grouped AND told NOT LIKE '%` + toContact + `%'
 			AND source IN (` + strings.Join(sources, ", ") + `) RETURNING source`
 		cleared, err := store.Column[string](ctx, tx, query, q.Args...)
 		if err != nil {
 			return nil, err
 		}
 		tx.Announce(store.Change{Org: string(org), Kind: store.Alarms})
-		tx.OnCommit(func() { s.board(org).noteCleared(rule, cleared...) })
 		var done []change
 		for _, c := range some {
 			if slices.Contains(cleared, c.source) {
@@ -98,7 +97,7 @@ func (s *Service) clearGrouped(ctx context.Context, tx *store.Tx, org auth.OrgID
 				singles = append(singles, c)
 			}
 		}
-		if err := s.reportTransitions(ctx, tx, org, rule, done...); err != nil {
+		if err := s.reportCleared(ctx, tx, org, &batch[0].rule.Rule, done...); err != nil {
 			return nil, err
 		}
 	}

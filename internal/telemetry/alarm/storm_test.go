@@ -183,7 +183,7 @@ func TestFormat14(t *testing.T) {
 	w.sendAll(60, 9)
 	exec(`UPDATE alarm_checkpoint SET until_ms = $1`, w.millis())
 	exec(`UPDATE alarm_checkpoint SET pending = $1`, string(require.Value(json.Marshal([]pendingRecord{
-		{"R", r.version().UnixMicro(), "meter/0000000", epoch},
+		{"R", r.version().UnixMicro(), "meter/0000000", epoch, ""},
 	}))))
 	require.OK(t, ConvertCheckpoints(ctx, w.DB))
 	w.restart(0)

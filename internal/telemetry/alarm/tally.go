@@ -47,8 +47,8 @@ func (f forAlerts) Tally(ctx context.Context, r alert.TallyRequest) (x alert.Tal
 		later = present[0].id
 	}
 	otherwise := `told LIKE ` + q.Arg(toldPattern(toContact, r.Contact)) + ` OR told LIKE ` + q.Arg(toldPattern(inBundle, later))
-	query := `SELECT id, source, state, told LIKE $3` + standing + `AND (told LIKE $3 OR ` + otherwise + `) AND ` + within + ` ORDER BY source`
-	all, err := store.Collect(ctx, f.s.DB, func(a *tallied) []any { return []any{&a.id, &a.source, &a.state, &a.bundled} }, query, q.Args...)
+	query := `SELECT id, source, part, state, told LIKE $3` + standing + `AND (told LIKE $3 OR ` + otherwise + `) AND ` + within + ` ORDER BY source`
+	all, err := store.Collect(ctx, f.s.DB, func(a *tallied) []any { return []any{&a.id, &a.source, &a.part, &a.state, &a.bundled} }, query, q.Args...)
 	if err != nil {
 		return x, err
 	}
@@ -80,9 +80,9 @@ func (f forAlerts) tallyLate(ctx context.Context, r alert.TallyRequest, x *alert
 
 // A tallied is a standing alarm that a contact was told of.
 type tallied struct {
-	id, source, state string
-	bundled           bool
-	excess            float64 // of its latest reading over the rule's limit
+	id, source, part, state string
+	bundled                 bool
+	excess                  float64 // of its latest reading over the rule's limit
 }
 
 // worstOf returns the IDs of a few alarms, those whose latest readings are furthest beyond the rule's limits first.
@@ -92,7 +92,7 @@ func (s *Service) worstOf(ctx context.Context, r alert.TallyRequest, alarms []ta
 	defer cancel()
 	if rule, err := s.rule(ctx, r.Org, r.Rule); err == nil && (rule.Above != nil || rule.Below != nil) {
 		for i, a := range alarms {
-			alarms[i].excess = s.excessOf(ctx, r, *rule.on(a.source), rule.Unit, a.source)
+			alarms[i].excess = s.excessOf(ctx, r, rule.on(a.source).forPart(a.part), rule.Unit, a.source)
 		}
 		slices.SortStableFunc(alarms, func(a, b tallied) int { return cmp.Compare(b.excess, a.excess) })
 	}

@@ -93,14 +93,15 @@ func (s *Service) warning(ctx context.Context, reader *history.Reader, r Rule, t
 	return text, nil
 }
 
-// sample returns up to limit channels of a name, of the sources that a rule selects.
+// sample returns up to limit channels of a name, with or without labels, of the sources that a rule selects.
 func (s *Service) sample(ctx context.Context, reader *history.Reader, r Rule, channel string, limit int) (sample []history.Channel, err error) {
 	fleet, err := reader.Fleet(ctx, selector.Selector{})
 	if err != nil {
 		return nil, err
 	}
+	isWatched := func(name string) bool { return name == channel || reading.IsLabelled(name, channel) }
 	add := func(name tsdb.Name) {
-		if c, ok := fleet.Channel(name); ok && name.Channel == channel && len(sample) < limit {
+		if c, ok := fleet.Channel(name); ok && isWatched(name.Channel) && len(sample) < limit {
 			sample = append(sample, c)
 		}
 	}
@@ -115,9 +116,9 @@ func (s *Service) sample(ctx context.Context, reader *history.Reader, r Rule, ch
 	if err != nil {
 		return nil, err
 	}
-	err = fleet.Latest(ctx, channel, func(some []tsdb.Latest) error {
+	addAll := func(some []tsdb.Latest) error {
 		for _, x := range some {
-			if r.selects(x.Source, members) {
+			if r.selects(x.Source, members) && x.Last.Text != reading.Continued {
 				add(x.Name)
 			}
 		}
@@ -125,11 +126,24 @@ func (s *Service) sample(ctx context.Context, reader *history.Reader, r Rule, ch
 			return errFound
 		}
 		return nil
-	})
-	if errors.Is(err, errFound) {
-		return sample, nil
 	}
-	return sample, err
+	names, err := s.History.Store.ChannelNames(ctx, reader.Org())
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		if !isWatched(name.Channel) {
+			continue
+		}
+		err := fleet.Latest(ctx, name.Channel, addAll)
+		if errors.Is(err, errFound) {
+			break
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return sample, nil
 }
 
 // suggest returns the channel of the rule's sources that is nearest to the rule's own, or "".

@@ -227,7 +227,8 @@ func (e *Evaluator) evaluate() (Sample, *Gap) {
 		fits = false
 	}
 	if !fits || len(s.Text) > reading.MaxText || math.Abs(s.Number) > reading.MaxNumber {
-		return Sample{}, &Gap{Cause: Failed, Detail: "the result must be true, false, a text of up to 100 bytes, an integer of 64 bits or a number within ±1e100"}
+		return Sample{}, &Gap{Cause: Failed, Detail: "the result must be true, false, a text of up to 2,000 bytes, " +
+			"an integer of 64 bits or a number within ±1e100"}
 	}
 	return s, nil
 }

@@ -33,7 +33,7 @@ func TestCellsOfAChannel(t *testing.T) {
 		{"none|heating|unknown", "'none|'heating|'unknown", ""},
 		{"'007|'nan|'", "'007|'nan|''", ""},
 		{"1e101|1e999|1", "1", "Skipped 2 readings (line 2, line 3): a number beyond"},
-		{strings.Repeat("x", 101) + "|ok", "'ok", "more than 100 bytes"},
+		{strings.Repeat("x", 2001) + "|ok", "'ok", "more than 2000 bytes"},
 	} {
 		got, said := loadColumn(t, x.cells, device)
 		if got != x.want || !strings.Contains(said, x.says) || x.says == "" && said != "[] []" {

@@ -57,7 +57,7 @@ func TestAlertsSettleGuesses(t *testing.T) {
 	d := fixture.New(t, filepath.Join(t.TempDir(), "data"))
 	d.Typed("type create plc --events site/{device}/data", "Events")
 	d.Typed("type create plug --preset tasmota", "Events")
-	event := fmt.Sprintf(`{"celsius":"20.6 °C","values":[{"id":"rpm","v":900,"q":true,"t":%d}]}`, time.Now().UnixMilli()-5000)
+	event := fmt.Sprintf(`{"celsius":"20.6 °C","sugar":"12 °Bx","values":[{"id":"rpm","v":900,"q":true,"t":%d}]}`, time.Now().UnixMilli()-5000)
 	for i := range 30 {
 		publishAcked(d, fmt.Sprintf("site/p%d/data", i), event)
 	}
@@ -66,7 +66,7 @@ func TestAlertsSettleGuesses(t *testing.T) {
 	d.Await("both are reported", func() bool { return d.Told("sonoff/tele") })
 	settle(d, "tele/street")
 	settle(d, "sonoff/tele")
-	settle(d, "number with a unit")
+	settle(d, "number with an unknown unit")
 	settle(d, "list of readings")
 
 	// A released program knows no meanings, and must not remove them.
@@ -78,6 +78,8 @@ func TestAlertsSettleGuesses(t *testing.T) {
 	publishAcked(d, "site/new/data", event)
 	publishAcked(d, "tele/street/esp01/SENSOR", `{"A":2}`)
 	hasReadings(d, "plc:new", "celsius", 20.6)
+	hasReadings(d, "plc:p0", "celsius", 20.6)
+	hasReadings(d, "plc:new", "sugar", 12)
 	hasReadings(d, "plc:new", "values.rpm", 900)
 	hasReadings(d, "plc:p0", "values[0].v", 900)
 	d.Recorded("plug:street.esp01", "A", 1)
