@@ -4218,7 +4218,7 @@ type Reader struct {
 type Reading struct {
 	Count     int64     `json:"count,omitzero"`
 	Covered   *float64  `json:"covered,omitzero"`   // Only if the figure stands for a part of its step: that share, from 0 to 1.
-	Digits    string    `json:"digits,omitzero"`    // The value again if it was sent as 1.10 or 007, or is a whole number from 2^53, which JSON readers may round.
+	Digits    string    `json:"digits,omitzero"`    // The value as text, if it was sent as 1.10 or 007, or is a whole number from 2^53 on.
 	Doubtful  bool      `json:"doubtful,omitzero"`  // The readings do not determine the consumption. A warning says why.
 	Empty     bool      `json:"empty,omitzero"`     // The reading is a text without characters.
 	Estimated bool      `json:"estimated,omitzero"` // An average is made from stored aggregates, or a consumption is apportioned from a longer time without readings.

@@ -83,6 +83,8 @@ func TestImportRestoresAnExport(t *testing.T) {
 			r.Value, r.Residue, _, _ = reading.ParseNumber(strconv.FormatUint(random.Uint64(), 10))
 		case 2:
 			r.Value = random.NormFloat64() * math.Pow10(random.IntN(180)-90)
+		case 3:
+			r.Value, r.Residue, _, _ = reading.ParseSpelled([]string{"1.10", "01234", "+2.50E+01", "-.50", "1.000"}[random.IntN(5)])
 		default:
 			r.Text = draw(inTexts)
 		}

@@ -152,13 +152,13 @@ func randomEvent(t *testing.T, random *rand.Rand, id int) (payload string, good 
 	second := time.Now().Unix() - random.Int64N(3)
 	switch random.IntN(12) {
 	case 0:
-		return "+000" + n, []string{n}, 0
+		return "+000" + n, []string{"+000" + n}, 0
 	case 1:
 		return "state " + n, []string{"state " + n}, 0
 	case 2:
 		return fmt.Sprintf(`{"ts":%d,"a":%s,"b":NaN}`, second, big), []string{big}, 1
 	case 3:
-		return fmt.Sprintf(`{"Time":%d%06d,"a":" %s","b":%q}`, second, random.IntN(4), n, strings.Repeat("x", 101)), []string{n}, 1
+		return fmt.Sprintf(`{"Time":%d%06d,"a":" %s","b":%q}`, second, random.IntN(4), n, strings.Repeat("x", reading.MaxText+1)), []string{n}, 1
 	case 4:
 		return fmt.Sprintf(`[{"ts":1,"a":%s},{"ts":2,"a":%s}]`, n, n), []string{n, n}, 0
 	case 5:

@@ -42,6 +42,9 @@ func (t *table) isDownload() bool { return t.exact != none }
 // marksTexts reports whether KeepMQ has written the table, so that each cell says whether it is a number.
 func (t *table) marksTexts() bool { return t.isExport || t.isDownload() }
 
+// hasTextNumber reports whether a row of a download has LongNumberNote.
+func (r *row) hasTextNumber() bool { return strings.Contains(r.cell(r.table.note), LongNumberNote) }
+
 // asExport rewrites the names and values in a row of a download as history export writes them.
 func (r *row) asExport() {
 	t := r.table
@@ -53,9 +56,14 @@ func (r *row) asExport() {
 	for _, c := range t.groups[0].valuesIn(r.record) {
 		cell := r.cells[c.index]
 		switch {
-		case cell == "" || r.isNumeric(c.index) || sheetNumber.MatchString(cell):
-		case strings.Contains(r.cell(t.note), LongNumberNote):
+		case cell == "" || r.isNumeric(c.index):
+		case r.hasTextNumber():
 			r.cells[c.index] = csvsheet.ReadText(cell)
+			numeric := make([]bool, len(r.cells))
+			copy(numeric, r.numeric)
+			numeric[c.index] = true // it has a point, whatever the other cells have
+			r.numeric = numeric
+		case sheetNumber.MatchString(cell):
 		default:
 			text := reading.Escape(csvsheet.ReadText(cell))
 			r.cells[c.index] = "'" + strings.TrimPrefix(text, "'")

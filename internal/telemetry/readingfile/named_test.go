@@ -166,9 +166,10 @@ func TestZonesAreUsedOrRefused(t *testing.T) {
 func TestDownloadThatWasEdited(t *testing.T) {
 	const header = "Time (Europe/Berlin);Device;Channel;Value;Unit;Exact time;Note\n"
 	for row, want := range map[string]string{
-		"14.03.2026 10:00;d;e;1,234;;2026-03-14T10:00:07.25+01:00;": "d/e 09:00=1.234",
-		"2026-03-14 11:00:00;d;e;2;;;":                              "d/e 10:00=2",
-		"2026-03-14 11:00:00;d;e;2;;2026-03-14T10:00:00+01:00;":     "is not the exact time",
+		"14.03.2026 10:00;d;e;1,234;;2026-03-14T10:00:07.25+01:00;":                        "d/e 09:00=1.234",
+		"2026-03-14 11:00:00;d;e;2,5;;;\n2026-03-14 12:00:00;d;g;1.10;;;" + LongNumberNote: "d/g 11:00=1.1",
+		"2026-03-14 11:00:00;d;e;2;;;":                                                     "d/e 10:00=2",
+		"2026-03-14 11:00:00;d;e;2;;2026-03-14T10:00:00+01:00;":                            "is not the exact time",
 	} {
 		if got := loadInto(header+";d;f;;;;Readings have expired.\n"+row, Options{}); !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %s", row, got, want)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -144,7 +143,7 @@ func convertParquetRow(row parquet.Row, unit time.Duration, r *record) error {
 	case parquetText(digits) != "":
 		r.cells[3], r.numeric[3] = digits.String(), true
 	case !number.IsNull():
-		r.cells[3], r.numeric[3] = strconv.FormatFloat(number.Double(), 'g', -1, 64), true
+		r.cells[3], r.numeric[3] = reading.FormatNumber(number.Double(), 0), true
 	}
 	return nil
 }

@@ -392,7 +392,7 @@ func (p *pass) readNumber(r *row, text string, x cell, unit, digits string, c *c
 		return nil, err
 	}
 	number, residue, exact, err := reading.ParseNumber(digits)
-	if r.table.isExport && text == digits { // an export writes a number as it was sent
+	if (r.table.isExport || r.table.isDownload() && r.hasTextNumber()) && text == digits { // KeepMQ writes it as it was sent
 		_, residue, _, _ = reading.ParseSpelled(digits)
 	}
 	fits := err == nil

@@ -67,7 +67,7 @@ type Reading struct {
 	Min    *float64    `json:"min,omitempty"`
 	Max    *float64    `json:"max,omitempty"`
 	Count  int64       `json:"count,omitempty"`
-	Digits string      `json:"digits,omitempty" doc:"The value again if it was sent as 1.10 or 007, or is a whole number from 2^53, which JSON readers may round."`
+	Digits string      `json:"digits,omitempty" doc:"The value as text, if it was sent as 1.10 or 007, or is a whole number from 2^53 on."`
 	Empty  bool        `json:"empty,omitempty" doc:"The reading is a text without characters."`
 
 	Covered   *float64 `json:"covered,omitempty" nullable:"true" doc:"Only if the figure stands for a part of its step: that share, from 0 to 1."`

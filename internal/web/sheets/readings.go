@@ -137,6 +137,9 @@ func (w *readingsWriter) write(ctx context.Context, v tsdb.View, name tsdb.Name,
 			}
 			w.out.Time(p.At())
 			w.out.Text(name.Source, name.Channel)
+			if unit != "" { // it is no version or code, and a spreadsheet should calculate with it
+				p.Residue = reading.WithoutSpelling(p.Sum, p.Residue)
+			}
 			addValue(w.out, p)
 			ownUnit, note := unit, ""
 			if change, found := w.changes.After(name.Source, p.Time); found {
@@ -189,7 +192,7 @@ func (w *readingsWriter) noteExpiredTexts(v tsdb.View, name tsdb.Name) error {
 	return w.out.EndRow()
 }
 
-// addValue adds a reading's value. A spreadsheet keeps 15 digits, so a longer integer is written as a text.
+// addValue adds a reading's value. A spreadsheet keeps 15 digits, so a longer integer is written as a text, like 1.10 and 007.
 func addValue(out *csvsheet.Writer, p tsdb.Point) {
 	switch {
 	case p.Text != "":
