@@ -74,7 +74,7 @@ func TestAlertsSettleGuesses(t *testing.T) {
 	d.API.Call(http.MethodPut, "/orgs/plain1/types/plc/channels", label, nil)
 	d.Server.Kill()
 	d.Start()
-	d.Typed("alarm rule create Warm --channel celsius --above 8", "Warm")
+	d.Typed("alarm rule create Sweet --channel sugar --above 8", "Sweet")
 	publishAcked(d, "site/new/data", event)
 	publishAcked(d, "tele/street/esp01/SENSOR", `{"A":2}`)
 	hasReadings(d, "plc:new", "celsius", 20.6)
@@ -83,7 +83,7 @@ func TestAlertsSettleGuesses(t *testing.T) {
 	hasReadings(d, "plc:new", "values.rpm", 900)
 	hasReadings(d, "plc:p0", "values[0].v", 900)
 	d.Recorded("plug:street.esp01", "A", 1)
-	d.Await("the limit rings", func() bool { return d.Told("the reading was 20.6") })
+	d.Await("the limit rings", func() bool { return d.Told("the reading was 12") })
 
 	d.Typed("audit list --json", `from \[\] to \[list name=id`)
 	d.Typed("org export plain1 --out all.zip", "Exported")
