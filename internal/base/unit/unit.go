@@ -181,6 +181,9 @@ var unitsInNames = map[string]string{
 
 // InName returns the unit that a channel's name implies, as in "motor.celsius", or "".
 func InName(channel string) string {
+	if i := strings.IndexByte(channel, '['); i > 0 && strings.HasSuffix(channel, "]") && strings.Contains(channel[i:], "=") {
+		channel = channel[:i] // as in celsius[room=hall]
+	}
 	if strings.HasSuffix(channel, "bytes_per_second") {
 		return "B/s"
 	}

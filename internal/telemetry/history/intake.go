@@ -51,7 +51,6 @@ type intake struct {
 	located  bool          // stored is known
 	fresh    bool          // the session is new, and the position not yet reset
 	current  bool          // it has read an event that arrived after it began
-	restored bool          // origins has read the history
 	reported bool          // the current run of errors was logged
 	rest     time.Duration // before the next batch, after costly formulas
 	findings findings
@@ -72,7 +71,6 @@ type intakeHost interface {
 	wanted(context.Context) (bool, error)
 	position(context.Context) (uint64, error)
 	resetPosition(context.Context) error
-	readLabelled(_ context.Context, after string) ([]labelledChannel, error)
 	// fill passes events to intake.add until the batch is full, and keeps the lineages and meanings current.
 	fill(context.Context, *batch, *consumer.Batch) error
 	// endStep receives the findings, and the readings that the step has stored. It reports whether everything has been passed on.
@@ -321,12 +319,6 @@ func (in *intake) record(ctx context.Context, events *consumer.Batch, last bool)
 
 // add adds an event to a batch, unless it is recorded already.
 func (in *intake) add(ctx context.Context, b *batch, e engine.Entry) error {
-	if !in.restored && in.settings.Enabled {
-		if err := in.origins.restore(ctx, in.host); err != nil {
-			return err
-		}
-		in.restored = true
-	}
 	b.urgent = b.urgent || e.Sent
 	if e.Offset == 0 {
 		b.volatile++

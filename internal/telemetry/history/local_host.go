@@ -47,6 +47,11 @@ func (h *localHost) resetPosition(ctx context.Context) error {
 }
 
 func (h *localHost) fill(ctx context.Context, b *batch, events *consumer.Batch) error {
+	if h.in.settings.Enabled {
+		if err := h.in.origins.restore(ctx, h.readLabelled); err != nil {
+			return err
+		}
+	}
 	stream := h.in.stream
 	waiting := events.All(ctx)
 	if stream != nil && h.in.partitions > 1 {

@@ -27,7 +27,7 @@ type labelledChannel struct {
 }
 
 // restore reads from the history which origins have labels, unless that is done. It must succeed before separate is called.
-func (o *origins) restore(ctx context.Context, host intakeHost) error {
+func (o *origins) restore(ctx context.Context, read func(_ context.Context, after string) ([]labelledChannel, error)) error {
 	o.mu.Lock()
 	restored := o.restored
 	o.mu.Unlock()
@@ -36,7 +36,7 @@ func (o *origins) restore(ctx context.Context, host intakeHost) error {
 	}
 	var known reading.Origins
 	for after := ""; ; {
-		page, err := host.readLabelled(ctx, after)
+		page, err := read(ctx, after)
 		if err != nil {
 			return fmt.Errorf("read the channels with labels: %w", err)
 		}

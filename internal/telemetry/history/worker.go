@@ -223,6 +223,11 @@ func (w *worker) fill(ctx context.Context, b *batch, events *consumer.Batch) err
 	if len(waiting) == 0 {
 		return nil
 	}
+	if w.in.settings.Enabled {
+		if err := w.in.origins.restore(ctx, w.readLabelled); err != nil {
+			return err
+		}
+	}
 	terms, err := callBegin.Call(w.linked, w.conn, w.in.tracker.progress())
 	if err != nil {
 		return err
