@@ -129,7 +129,8 @@ func TestCombinedValuesAgainstAReference(t *testing.T) {
 			w.equal(line.Points[0].At().Equal(w.start), "true")
 			for _, point := range line.Points {
 				if values, sure := valuesBefore(fleet, point.Time+minuteMillis, true); sure {
-					if earlier, _ := valuesBefore(fleet[5:6], point.Time, true); fleet[5].every == 0 && (how == Min || how == Max) {
+					if fleet[5].every == 0 && (how == Min || how == Max) {
+						earlier, _ := valuesBefore(fleet[5:6], point.Time, true)
 						values = append(values, earlier...) // a value that is sent on change held at the start of the minute
 					}
 					w.near(point.Mean(), plainCombination(how, values), seed, how, point.At().Sub(w.start))
