@@ -337,7 +337,8 @@ func TestKindThatStopsARuleIsWarnedOf(t *testing.T) {
 		{"probes", reading.KindText, `stops alarm rule "Item"`},
 	} {
 		change := map[string]history.Display{c.channel: {Meaning: &reading.Meaning{Kind: c.kind}}}
-		if got := refusal(w.History.SetTypeDisplays(t.Context(), w.admin, w.org, "fridge", change)); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+		got := refusal(w.History.SetTypeDisplays(t.Context(), w.admin, w.org, "fridge", change))
+		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%s as %s: %q, want %q", c.channel, c.kind, got, c.want)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/unit"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
@@ -102,7 +103,7 @@ func (d Dashboard) reaches(ctx context.Context, tx *store.Tx, x *history.Redefin
 	case hasType:
 		return typ == x.Type, true, nil
 	case s.Device != "":
-		const q = `SELECT EXISTS (SELECT 1 FROM device WHERE org = $1 AND type = $2 AND id = $3)`
+		const q = `SELECT EXISTS (SELECT 1` + records.FromDevices + `AND d.type = $2 AND d.id = $3)`
 		covered, err = store.Value[bool](ctx, tx, q, x.Org, x.Type, s.Device)
 		return covered, true, err
 	case s.Type != "" || !s.namesDevices() && d.Definition.Type != "":

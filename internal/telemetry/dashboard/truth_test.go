@@ -349,3 +349,17 @@ func TestEqualAmountsAreNoIdleMeter(t *testing.T) {
 	c := w.during(judged, Panel{Kind: KindConsumption, Step: Day, Sources: []PanelSource{{Channel: "kwh"}}})
 	w.equal([]any{c.Consumption.Doubtful, c.PastNotes}, fmt.Sprint([]any{[]bool{true, true, true}, []string{figure.NoChange.Note(name.Source)}}))
 }
+
+func TestACorrectedAmountReplacesTheFirst(t *testing.T) {
+	t.Parallel()
+	w, name := newWorld(t), tsdb.Name{Source: "fridge:cold-2", Channel: "kwh"}
+	amounts := map[string]history.Display{"kwh": {Meaning: &reading.Meaning{Kind: reading.KindAmount}}}
+	require.OK(t, w.History.SetTypeDisplays(t.Context(), w.owner, w.org, "fridge", amounts))
+	w.report(rand.New(rand.NewPCG(135, 4)), name, slices.Repeat(process{0.25}, simulatedDays*daySeconds), onTimer(900), [2]int{})
+	require.Value(w.History.Store.Append(t.Context(), w.org, []tsdb.Reading{{Name: name, Time: judged.From.UnixMilli() + 900_000, Value: 0.125}}, nil))
+	for range 2 { // in memory, then in blocks
+		c := w.during(judged, Panel{Kind: KindConsumption, Step: Day, Sources: []PanelSource{{Channel: "kwh"}}})
+		w.equal([]any{c.Consumption.Sum.Amounts, c.PastNotes}, "[[23.875 24 24] []]")
+		require.OK(t, w.History.Store.Flush(t.Context(), w.org))
+	}
+}

@@ -184,6 +184,7 @@ func (d Description) String() string {
 // moves counts how some readings rise and fall. It ignores falls to 0 and rises from there, as after a reset or a failed reading.
 type moves struct {
 	rises, falls int
+	unsure       int // of the rises, those that an aggregate may have; its numbers may as well have stood still
 	risen, fell  float64
 	largest      float64
 }
@@ -207,6 +208,9 @@ func movesOf(points []tsdb.Point) (m moves) {
 			falls = int(p.Trace.Resets)
 		}
 		m.falls, m.rises = m.falls+falls, m.rises+int(p.Count)-1-falls
+		if last <= first || !hasClimbed(p) {
+			m.unsure += int(p.Count) - 1 - falls
+		}
 		fell := float64(falls) * (p.Max - p.Min) / 3 // as far as random numbers fall
 		m.fell, m.risen = m.fell+fell, m.risen+max(fell+last-first, 0)
 	}
@@ -238,5 +242,5 @@ func (m moves) standStill(readings int) bool {
 // countUp reports whether the readings look like those of a counter, which may have been reset.
 func (m moves) countUp() bool { return m.rises >= 8 && 20*m.falls <= m.rises }
 
-// onlyRise reports whether the readings rise for longer than amounts do, such as those of a morning's sunshine.
-func (m moves) onlyRise() bool { return m.rises >= describedReadings*3/4 && m.falls == 0 }
+// onlyRise reports whether the readings rise for longer than amounts do, such as those of a morning's sunshine. A counter may have a few faults.
+func (m moves) onlyRise() bool { return m.rises-m.unsure >= 90 && 20*m.falls <= m.rises-m.unsure }

@@ -160,3 +160,16 @@ func DescribeUnits(units map[string]string) string {
 	slices.Sort(parts)
 	return strings.Join(parts, ", ")
 }
+
+// UnlikeTerms returns two inputs of a program from CompileOne that its formula only adds or subtracts, although their units do not convert.
+func (p *Program) UnlikeTerms(text string) (a, b string, found bool) {
+	f := p.formulas[0]
+	if strings.ContainsAny(text, "*/%<>=?$&,;") || strings.Contains(text, " and ") || strings.Contains(text, " or ") {
+		return "", "", false
+	}
+	groups := byQuantity(p.Channels[1:], f.units)
+	if len(groups) < 2 {
+		return "", "", false
+	}
+	return groups[0][0], groups[1][0], true
+}

@@ -92,7 +92,11 @@ func (s *Service) SetTypeDisplaysWithPast(
 		if text := meaningChanges(channels, before, after); text != "" {
 			detail["meanings"] = safetext.Ellipsis(text, 2000)
 		}
-		x := &Redefinition{Org: org, Type: typ, Actor: a, before: before, after: after, recorded: recorded, past: past, importing: resource.IsImporting(ctx)}
+		named, err := withNamedUnits(ctx, tx, org, typ, before, after, recorded)
+		if err != nil {
+			return err
+		}
+		x := &Redefinition{Org: org, Type: typ, Actor: a, before: named, after: after, recorded: recorded, past: past, importing: resource.IsImporting(ctx)}
 		var pinned []string
 		if pinned, warnings, err = s.redefine(ctx, tx, x, allowed); err != nil {
 			return err

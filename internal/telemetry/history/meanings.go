@@ -9,8 +9,10 @@ import (
 	"maps"
 	"strings"
 	"sync/atomic"
+	"unicode/utf8"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/unit"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
@@ -87,8 +89,27 @@ func (d Display) forRecording() *reading.Meaning {
 	if m.SentUnit == "" && m.IsNumeric() && !m.Scales() {
 		m.SentUnit = d.Unit
 	}
+	if m.SentUnit == "" && m.Scales() {
+		m.SentUnit = unitBeforeScale(d)
+	}
 	m.Formula, m.Unit = d.Formula, d.Unit
 	return &m
+}
+
+// unitBeforeScale returns the unit that a channel's scale and offset convert to its own, as 0.001 does W to kW, or "".
+func unitBeforeScale(d Display) string {
+	scaling, _ := rescaling(Display{}, d)
+	_, prefix := utf8.DecodeRuneInString(d.Unit)
+	candidates := []string{"°C", "°F", "L", "m³"}
+	for _, other := range []string{"", "m", "k", "M"} {
+		candidates = append(candidates, other+d.Unit, other+d.Unit[prefix:])
+	}
+	for _, sent := range candidates {
+		if unit.Converts(sent, d.Unit) && fits(scaling, conversionBetween(sent, d.Unit)) {
+			return sent
+		}
+	}
+	return ""
 }
 
 func meaningsOf(displays map[string]Display) reading.Meanings {

@@ -127,3 +127,26 @@ func TestFormulaTakesOverOnlyIfAsked(t *testing.T) {
 	h.send(`{"p": 1, "total": 5}`)
 	h.want("a", "total", 5, 2)
 }
+
+func TestANamedUnitIsNotScaledAgain(t *testing.T) {
+	t.Parallel()
+	for unit, m := range map[string]reading.Meaning{"kW": {Scale: 0.001}, "°F": {Scale: 1.8, Offset: 32}, "A": {Scale: 40}} {
+		want := map[string]string{"kW": "W", "°F": "°C"}[unit]
+		if got := (Display{Unit: unit, Meaning: &m}).forRecording().SentUnit; got != want {
+			t.Errorf("%s with %+v is sent in %q, want %q", unit, m, got, want)
+		}
+	}
+}
+
+func TestAFormulaDoesNotAddUnlikeUnits(t *testing.T) {
+	t.Parallel()
+	h := newMeters(t)
+	h.setUnit("fan", "W", 0, 0, "")
+	h.setUnit("room", "°C", 0, 0, "")
+	for text, isRefused := range map[string]bool{"fan + room": true, "fan > 0 and room > 5": false, "fan / room": false} {
+		refusal := h.restate("x", Display{Formula: &reading.Formula{Text: text}}, PastStatement{})
+		if strings.Contains(refusal, "cannot be added") != isRefused {
+			t.Errorf("%s: %q", text, refusal)
+		}
+	}
+}

@@ -60,7 +60,7 @@ func (u TypeUnits) Of(typ string) string { return cmp.Or(u.Stated[typ], u.InName
 func (u TypeUnits) Among(ctx context.Context, tx *store.Tx, group, except string) (units []string, err error) {
 	types := slices.Sorted(maps.Keys(u.Stated))
 	if u.InName != "" {
-		types, err = store.Column[string](ctx, tx, `SELECT id FROM device_type WHERE org = $1 ORDER BY id`, u.org)
+		types, err = store.Column[string](ctx, tx, `SELECT id`+records.FromTypes+`WHERE org = $1 ORDER BY id`, u.org)
 		if err != nil {
 			return nil, fmt.Errorf("read device types: %w", err)
 		}
@@ -84,4 +84,28 @@ func (u TypeUnits) Among(ctx context.Context, tx *store.Tx, group, except string
 func hasDevices(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, group string) (bool, error) {
 	first, err := devices.Of(org, typ, group).Next(ctx, tx, records.DeviceName{}, 1)
 	return len(first.Devices) > 0, err
+}
+
+// withNamedUnits returns the displays from before a change, in which a channel that now gets its first unit has the one
+// that its devices or their preset have named. So a first unit that differs from theirs is a change of unit.
+func withNamedUnits(
+	ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, before, after map[string]Display, recorded []string,
+) (map[string]Display, error) {
+	named := maps.Clone(before)
+	for _, channel := range recorded {
+		d := displayOf(before, channel)
+		if d.Unit != "" || displayOf(after, channel).Unit == "" {
+			continue
+		}
+		const q = `SELECT DISTINCT unit FROM channel_unit WHERE org = $1 AND source >= $2 AND source < $3 AND channel = $4 LIMIT 2`
+		units, err := store.Column[string](ctx, tx, q, org, typ+":", typ+";", channel)
+		if err != nil {
+			return nil, fmt.Errorf("read the units that devices name: %w", err)
+		}
+		if len(units) == 1 && unit.Converts(units[0], displayOf(after, channel).Unit) {
+			d.Unit = units[0]
+			named[channel] = d
+		}
+	}
+	return named, nil
 }

@@ -323,17 +323,17 @@ func unionAtOneTime(old, more []Point) (all, fresh []Point) {
 	}
 	later := make(map[Point]bool, len(more)) // false once old has it too
 	for _, p := range more {
-		later[p] = true
+		later[p.unspelled()] = true
 	}
 	for _, p := range old {
-		if later[p] {
-			later[p] = false
+		if later[p.unspelled()] {
+			later[p.unspelled()] = false
 		} else {
 			all = append(all, p)
 		}
 	}
 	for _, p := range more {
-		if later[p] {
+		if later[p.unspelled()] {
 			fresh = append(fresh, p)
 		}
 	}
@@ -355,7 +355,7 @@ func inOrder(points []Point) []Point {
 		var same []Point
 		same, points = splitAtOneTime(points, points[0].instant())
 		for i, p := range same {
-			if !slices.Contains(same[i+1:], p) {
+			if !slices.ContainsFunc(same[i+1:], p.Same) {
 				unique = append(unique, p)
 			}
 		}

@@ -100,7 +100,7 @@ func (l *lookup) add(p Point) {
 	if l.head == nil || t.before(l.headFrom) {
 		return
 	}
-	others := slices.DeleteFunc(l.head[t], func(q Point) bool { return q == p })
+	others := slices.DeleteFunc(l.head[t], p.Same)
 	l.head[t] = append(others, p)
 }
 

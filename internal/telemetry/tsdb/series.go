@@ -81,14 +81,14 @@ type Point struct {
 }
 
 // Same reports whether two points are equal, however their numbers were written.
-func (p Point) Same(q Point) bool {
-	if p.Time != q.Time {
-		return false
-	}
+func (p Point) Same(q Point) bool { return p.Time == q.Time && p.unspelled() == q.unspelled() }
+
+// unspelled returns a point without the way in which its number was written.
+func (p Point) unspelled() Point {
 	if math.Abs(p.Sum) < 1<<53 {
-		p.Residue = q.Residue
+		p.Residue = 0
 	}
-	return p == q
+	return p
 }
 
 // At returns the point's time in UTC.

@@ -91,12 +91,12 @@ func (m model) add(x Reading) Outcome {
 	var p Point
 	x.fill(&p)
 	same := m[p.instant()]
-	i := slices.Index(same, p)
+	i := slices.IndexFunc(same, p.Same)
 	outcome := Stored
 	if i >= 0 {
 		outcome = Returned
 		if i == len(same)-1 {
-			outcome = Repeated
+			return Repeated // it keeps its first spelling
 		}
 		same = slices.Delete(same, i, i+1)
 	}

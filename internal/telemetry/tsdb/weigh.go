@@ -70,7 +70,8 @@ type run struct {
 	at, lastAt         int64   // of its first and its last reading
 	first, inner, last float64 // inner is the average between those times
 	count              int64
-	estimated          bool // inner may not be the average by time
+	nanos              int32 // of a reading
+	estimated          bool  // inner may not be the average by time
 }
 
 // spacing returns the time between the readings of an aggregate, or 0 for a single reading.
@@ -164,6 +165,11 @@ func (w *weigher) add(r run) {
 		previous.estimated = previous.estimated || r.at > previous.at
 		return
 	}
+	if n := len(w.runs); n > 0 && w.Stated.Amounts && r.corrects(&w.runs[n-1]) {
+		w.withdraw(&w.runs[n-1])
+		w.runs[n-1] = r
+		return
+	}
 	w.runs = append(w.runs, r)
 	if len(w.runs) < runsAtOnce {
 		return
@@ -172,6 +178,22 @@ func (w *weigher) add(r run) {
 	w.integrate(len(w.runs) - context)
 	w.runs = slices.Delete(w.runs, 0, w.done-context)
 	w.done = context
+}
+
+// corrects reports whether two single readings have the very same time. A later amount for an interval replaces the earlier one.
+func (r *run) corrects(earlier *run) bool {
+	return r.count == 1 && earlier.count == 1 && r.at == earlier.at && r.nanos == earlier.nanos
+}
+
+// withdraw takes a reading out of the sum and the count of its period.
+func (w *weigher) withdraw(r *run) {
+	if !w.a.span.has(r.at) {
+		return
+	}
+	if i := search(w.points, w.a.cal.periodOf(r.at).start); i < len(w.points) && w.points[i].Count > 1 {
+		p := &w.points[i]
+		p.Sum, p.Count = tidy(p.Sum-r.last), p.Count-1
+	}
 }
 
 // integrate adds the runs before an index to the sums.

@@ -115,7 +115,7 @@ func appendRuns(runs []run, t tier, points []Point) []run {
 // runOf returns the run of a point with numbers. An aggregate without a trace is taken to fill its time.
 func runOf(t tier, p *Point) run {
 	if t == raw {
-		return run{at: p.Time, lastAt: p.Time, first: p.Sum, inner: p.Sum, last: p.Sum, count: 1}
+		return run{at: p.Time, lastAt: p.Time, nanos: p.Nanos, first: p.Sum, inner: p.Sum, last: p.Sum, count: 1}
 	}
 	if !p.isTraced() {
 		mean := p.Mean()

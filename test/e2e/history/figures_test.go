@@ -44,3 +44,21 @@ func TestFiguresOfAQuery(t *testing.T) {
 	query(`CONSUMPTION.*\n.* 144\s*\n`, "kwh", 24*time.Hour, "--figure", "consumption", "--step", "1d")
 	query(`288 +covers 66\.\d%, doubtful`, "kwh", 72*time.Hour, "--figure", "consumption")
 }
+
+// A type's first unit follows on the one that its devices name, as a preset's do.
+func TestAFirstUnitFollowsTheNamedOne(t *testing.T) {
+	t.Parallel()
+	d := fixture.NewFleet(t)
+	d.Send(`{"power": "412 W"}`)
+	d.Await("the unit is known", func() bool {
+		out, err := d.Command("history", "list", "sensor-1").Output()
+		return err == nil && strings.Contains(string(out), "412 W")
+	})
+	d.Keepmq("Overload", "alarm", "rule", "create", "Overload", "--type", "sensor", "--channel", "power", "--above", "2000")
+	d.Keepmq("from W to kW.*Overload", "type", "channel", "sensor", "power", "--unit", "kW")
+	d.Keepmq("kW", "type", "channel", "sensor", "power", "--unit", "kW", "--scale", "0.001")
+	d.Keepmq("above 2 kW", "alarm", "rule", "list")
+	d.Send(`{"power": "1.5 kW"}`, `{"end": 1}`)
+	d.Recorded("sensor-1", "end", 1)
+	d.Keepmq(`(?s) 0\.412\n.* 1\.5\n`, "history", "query", "sensor-1", "power")
+}
