@@ -225,7 +225,8 @@ func (k ownRecorder) settle(ctx context.Context, last event) error {
 func (k ownRecorder) hours(ctx context.Context, device int) (int, error) {
 	var l struct{ Items []struct{} }
 	since := time.Now().Add(-yearMinutes * time.Minute).UTC().Format(time.RFC3339)
-	err := k.api.call(ctx, http.MethodGet, fmt.Sprint("/orgs/", k.org, "/readings?channel=c0&step=3600&device=d", device, "&since=", since), nil, &l)
+	path := fmt.Sprint("/orgs/", k.org, "/readings?channel=c0&step=3600&average=readings&device=d", device, "&since=", since)
+	err := k.api.call(ctx, http.MethodGet, path, nil, &l)
 	return len(l.Items), err
 }
 

@@ -21,7 +21,7 @@ var storedJSON = []struct {
 	plain  string            // the texts that name nothing which can be deleted; a condition only compares values
 	copied map[string]string // the fields whose reference is declared by another column
 }{
-	{column: "alarm_rule.definition", typ: reflect.TypeFor[alarm.Rule](), plain: "name where equals severity hours"},
+	{column: "alarm_rule.definition", typ: reflect.TypeFor[alarm.Rule](), plain: "name where equals unit severity hours"},
 	{column: "contact.options", typ: reflect.TypeFor[alert.Options](), plain: "where hours"},
 	{column: "dashboard.content", typ: reflect.TypeFor[dashboard.PanelSource](), plain: "label combine where"},
 	{

@@ -92,7 +92,7 @@ func (r Reader) Covered(points []tsdb.Point, steps Steps) float64 {
 
 func (r Reader) fill(f *Figure, p *tsdb.Point) {
 	w := p.Weight
-	if w == nil { // from a node with an earlier release
+	if w == nil { // by readings, or from a node with an earlier release
 		w = &tsdb.Weight{End: p.Time + 1, Covered: 1, Slots: math.MaxUint64, Average: p.Mean(), Last: p.Mean()}
 	}
 	*f = Figure{
@@ -134,6 +134,8 @@ type Query struct {
 	Step     time.Duration // 0: the whole period is one step
 	Months   bool          // calendar months, in place of Step
 	Zone     string        // as in tsdb.Grid; months are those of UTC without one
+	// ByReadings lets each reading count alike. A figure then stands for its readings, and not for a time.
+	ByReadings bool
 }
 
 func (q Query) grid() (tsdb.Grid, error) {
@@ -160,7 +162,10 @@ func Of(ctx context.Context, c history.Channel, d Description, q Query, now time
 		return nil, err
 	}
 	r := Reader{Description: d, Now: now.UnixMilli(), Detail: WeighedReadings, Dense: q.Step == 0 || q.Step >= ListedFrom}
-	points, err := c.Aggregate(ctx, q.From.UnixMilli(), q.To.UnixMilli(), r.Grid(grid))
+	if !q.ByReadings {
+		grid = r.Grid(grid)
+	}
+	points, err := c.Aggregate(ctx, q.From.UnixMilli(), q.To.UnixMilli(), grid)
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/figure"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
-	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
 // ChannelDescription says what a channel is, as its type states it or as KeepMQ assumes it from the latest readings.
@@ -125,19 +124,14 @@ func figuresOf(ctx context.Context, c history.Channel, q figure.Query, in *InFig
 			return nil, err
 		}
 	}
+	q.ByReadings = in.Average == "readings"
 	figures, err := figure.Of(ctx, c, d, q, time.Now())
 	items := make([]Reading, 0, len(figures))
 	for _, f := range figures {
 		item := Reading{Time: time.UnixMilli(f.From).UTC(), Min: &f.Min, Max: &f.Max, Count: f.Readings, Covered: partOf(f.Covered)}
-		switch {
-		case in.Figure == "sum":
-			item.Value = numberOf(f.Sum)
-		case in.Average != "readings":
-			item.Value, item.Estimated = numberOf(f.Average), f.Estimated
-		case f.Readings > 0:
-			item.Value = numberOf(tsdb.Point{Sum: f.Sum, Min: f.Min, Max: f.Max, Count: f.Readings}.Mean())
-		default:
-			continue
+		item.Value, item.Estimated = numberOf(f.Average), f.Estimated && !q.ByReadings
+		if in.Figure == "sum" {
+			item.Value, item.Estimated = numberOf(f.Sum), false
 		}
 		items = append(items, item)
 	}

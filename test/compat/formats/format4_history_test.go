@@ -60,7 +60,7 @@ func hasOldHistory(d *fixture.Installation) {
 	}
 	for file, step := range map[string]string{"minutes.json": "60", "days.json": "86400"} {
 		var got, want struct{ Items []any }
-		require.OK(d.T, json.Unmarshal(get("readings"+period+"&device=hall&channel=celsius&step="+step), &got))
+		require.OK(d.T, json.Unmarshal(get("readings"+period+"&device=hall&channel=celsius&average=readings&step="+step), &got))
 		require.OK(d.T, json.Unmarshal(saved(file), &want))
 		if len(want.Items) == 0 || !reflect.DeepEqual(got, want) {
 			d.T.Errorf("%s: %d aggregates, want %d, or they differ", file, len(got.Items), len(want.Items))

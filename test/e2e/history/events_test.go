@@ -42,7 +42,7 @@ func TestEventsComeBackAsSent(t *testing.T) {
 	d.Keepmq(at.Format(time.DateTime)+`\.000125 +18446744073709551615\n`, octets...)
 	d.Keepmq(`(?s)"value": ?18446744073709551615,.*"digits": ?"18446744073709551615"`, append(octets, "--json")...)
 	d.Keepmq(at.Format("15:04:05")+`\.000125Z,.*,18446744073709551615\n`, "history", "export")
-	d.Keepmq(`123456782\.333 +123456781 +123456783 +3\n`, "history", "query", "sensor-1", "wh", "--step", "364d")
+	d.Keepmq(`123456782\.333 +123456781 +123456783 +3\n`, "history", "query", "sensor-1", "wh", "--step", "364d", "--average", "readings")
 	sendAs(d, "photo", "jpeg", "\xff\xd8\xff\xe0")
 	d.Await("the owner is told", func() bool { return strings.Contains(d.Alert(d.Org, "history.input"), "is not understood") })
 }

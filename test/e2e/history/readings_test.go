@@ -80,7 +80,7 @@ func TestReadingCommands(t *testing.T) {
 	d.Keepmq("Imported 2 ", "history", "import", file, "--dates", "dmy", "--zone", "UTC")
 	d.Keepmq("must not shrink", "history", "set", "--hour-days", "3", "--yes")
 	d.Keepmq("7 days", "history", "set", "--raw-days", "7", "--yes")
-	d.Keepmq(`2021-04-0.* 2 +1\.5 +2\.5 +2\n`, "history", "query", "sensor-1", "kWh", "--since", "2021-01-01", "--step", "1d")
+	d.Keepmq(`2021-04-0.* 2 +1\.5 +2\.5 +2\n`, "history", "query", "sensor-1", "kWh", "--since", "2021-01-01", "--step", "1d", "--average", "readings")
 	d.Keepmq("not found", "history", "import", d.File("x.csv", "time,device,a\n2024-01-01T00:00:00Z,sensor-1,1\n2024-01-01T00:00:00Z,zebra,1"))
 	d.Keepmq("has no channel", "history", "query", "sensor-1", "a")
 
