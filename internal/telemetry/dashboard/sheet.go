@@ -123,7 +123,7 @@ func withUnit(name string, d history.Display) string {
 func (s *sheet) consumption(c *Consumption) {
 	names := []string{s.TimeHeading("From"), s.TimeHeading("To")}
 	if c == nil {
-		s.header(names...)
+		s.header(append(names, "Total")...) // so that no note stands where a reader looks for an amount
 		return
 	}
 	columns := append(slices.Clone(c.Stacks), Stack{Name: "Total", Amounts: c.Sum.Amounts})

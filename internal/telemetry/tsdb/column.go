@@ -11,8 +11,8 @@ import (
 
 const (
 	maxColumn = 32 << 20 // bytes, unpacked: the largest block, full of the longest texts
-	maxScale  = 9       // decimal places
-	floatBits = 0xff    // in place of a scale: the column holds IEEE 754 bits
+	maxScale  = 9        // decimal places
+	floatBits = 0xff     // in place of a scale: the column holds IEEE 754 bits
 )
 
 var (
