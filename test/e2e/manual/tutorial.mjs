@@ -117,7 +117,7 @@ async function addRule() {
   await after("of").locator("input").fill(shown("kitchen"));
   const comparison = after("is");
   shown(await comparison.locator("option:checked").textContent());
-  await comparison.locator("input").fill(shown("8"));
+  await comparison.locator("input").first().fill(shown("8"));
   await after("tell").locator("input").fill(address);
   await field("Name").fill(shown("Too warm"));
   await choose("Create rule");
