@@ -151,3 +151,12 @@ func TestTrackerWithoutAFixStays(t *testing.T) {
 		w.equal([]any{row.Place.Latitude, row.Place.Longitude, row.PlacedAt.Equal(w.minute(-2999))}, "[47 11 true]")
 	}
 }
+
+func TestCombinedLineOutlivesAText(t *testing.T) {
+	w := newWorld(t)
+	w.record("cold-2", "celsius", 0, 4, 4, 4, 4, 4, "error")
+	p := Panel{Kind: KindSeries, Sources: []PanelSource{{Channel: "celsius", Combine: Mean}}}
+	v := require.Value(w.Preview(t.Context(), w.owner, w.org, Definition{Name: "Test", Panels: []Panel{p}}, ""))
+	c := require.Value(v.Load(t.Context(), Period{From: w.minute(-43_000), To: w.minute(200)}))[0]
+	w.equal(means(c.Lines[0]), "[4]")
+}

@@ -71,6 +71,10 @@ func (f *fleetChannel) summarise(ctx context.Context) (*summary, error) {
 	if !allFresh {
 		s, err = f.summariseWithoutSilent(ctx, types, now)
 	}
+	if len(descriptions) == 0 && s.devices > 0 {
+		// Every latest reading is a text, but the past may hold numbers.
+		descriptions = append(descriptions, f.stated(s.first.Source))
+	}
 	s.descriptions = descriptions
 	s.top, s.bottom = best(s.top, -1), best(s.bottom, 1)
 	return s, err
