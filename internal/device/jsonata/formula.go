@@ -41,37 +41,11 @@ type Inputs interface {
 
 // CompileFormula reads a formula. Its numbers are as in CompileExact.
 func CompileFormula(text string) (*Expression, error) {
-	p := &parser{exact: true, formula: true}
-	e, err := compile(text, p, nil)
-	if err != nil {
-		return nil, err
-	}
-	e.findFactors(p.tokens)
-	return e, nil
+	return compile(text, &parser{exact: true, formula: true}, nil)
 }
 
 // Inputs returns the inputs that a formula reads.
 func (e *Expression) Inputs() []Input { return e.inputs }
-
-// Factors returns the numbers that stand beside a * or a / in a formula, and whether it has such an operator or raises to a power.
-func (e *Expression) Factors() (numbers []float64, multiplies bool) { return e.factors, e.multiplies }
-
-func (e *Expression) findFactors(tokens []token) {
-	for i, t := range tokens {
-		if t.kind == variable && (t.text == "power" || t.text == "sqrt") {
-			e.multiplies = true
-		}
-		if !t.is("*") && !t.is("/") {
-			continue
-		}
-		e.multiplies = true
-		for _, beside := range tokens[max(i-1, 0) : i+2] { // the last token has the kind end
-			if beside.kind == number {
-				e.factors = append(e.factors, beside.value)
-			}
-		}
-	}
-}
 
 // EvalFormula returns the result of a formula, and charges the cost of the evaluation to b.
 func (e *Expression) EvalFormula(b *Budget, inputs Inputs) (_ any, err error) {

@@ -37,10 +37,6 @@ type Expression struct {
 	size   int
 	exact  bool
 	inputs []Input // of a formula
-
-	// See Factors.
-	factors    []float64
-	multiplies bool
 }
 
 // bytesPerByte is about the most memory that one byte of an expression compiles to.

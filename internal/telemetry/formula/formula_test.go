@@ -146,7 +146,14 @@ func FuzzFormula(f *testing.F) {
 		f.Add(c.formulas)
 	}
 	f.Fuzz(func(t *testing.T, formulas string) {
-		p, err := Compile(meaningsOf(formulas))
+		meanings := meaningsOf(formulas)
+		for channel, u := range map[string]string{"a": "W", "b": "kW", "c": "°F", "h": "%", "x": "kW"} {
+			if meanings[channel] == nil {
+				meanings[channel] = &reading.Meaning{}
+			}
+			meanings[channel].Unit = u
+		}
+		p, err := Compile(meanings)
 		if strings.Contains(errs.Message(err), "internal error in") {
 			t.Fatal(err)
 		}

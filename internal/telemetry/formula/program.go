@@ -39,6 +39,12 @@ type Program struct {
 	slots    map[string]int
 	failures map[string]int // the slots of the inputs, by their FailureChannel
 	formulas []*compiled    // each after those that it reads
+
+	differences map[string]bool // see typeUnits
+}
+
+func newProgram() *Program {
+	return &Program{slots: map[string]int{}, failures: map[string]int{}, differences: map[string]bool{}}
 }
 
 type compiled struct {
@@ -52,7 +58,8 @@ type compiled struct {
 	amounts     []int // the slots that a running total of several channels counts once each; see countOnce
 
 	units     map[string]string // see Program.Units
-	toChannel unit.Conversion   // of its result
+	toChannel unit.Conversion   // of its result, from a pinned unit
+	analysis  jsonata.Analysis
 }
 
 type input struct {
@@ -84,7 +91,7 @@ func Compile(meanings reading.Meanings) (*Program, error) {
 		return nil, errs.E(errs.Invalid, "a type may have %d formulas; remove one first", MaxFormulas)
 	}
 	slices.Sort(names)
-	p := &Program{slots: map[string]int{}, failures: map[string]int{}}
+	p := newProgram()
 	for _, name := range names {
 		if err := p.addAfterInputs(meanings, []string{name}); err != nil {
 			return nil, err
@@ -101,7 +108,7 @@ func CompileOne(meanings reading.Meanings, channel string) (*Program, error) {
 	if m := meanings[channel]; m == nil || m.Formula == nil {
 		return nil, errs.E(errs.NotFound, "the channel %s has no formula; give it one first", reading.QuoteChannel(channel))
 	}
-	p := &Program{slots: map[string]int{}, failures: map[string]int{}}
+	p := newProgram()
 	f, err := p.compile(meanings, channel)
 	p.formulas = []*compiled{f}
 	return p, err
@@ -148,7 +155,7 @@ func (p *Program) compile(meanings reading.Meanings, name string) (*compiled, er
 	}
 	f := &compiled{expression: expression, output: p.slot(name), statesAge: stated.MaxAge != ""}
 	for _, x := range expression.Inputs() {
-		in := input{Input: x, metadata: x.Name[0] == "metadata" && len(x.Name) > 1}
+		in := input{Input: x, metadata: isMetadata(x)}
 		f.looksBack = f.looksBack || x.Access != jsonata.Current
 		channel := strings.Join(x.Name, ".")
 		switch {
@@ -190,6 +197,8 @@ func (p *Program) compile(meanings reading.Meanings, name string) (*compiled, er
 	}
 	return f, nil
 }
+
+func isMetadata(x jsonata.Input) bool { return x.Name[0] == "metadata" && len(x.Name) > 1 }
 
 func reads(expression *jsonata.Expression, name []string, access jsonata.Access) bool {
 	return slices.ContainsFunc(expression.Inputs(), func(x jsonata.Input) bool { return x.Access == access && slices.Equal(x.Name, name) })

@@ -58,9 +58,8 @@ func checkFormulas(before, after map[string]Display, channels []string, allowed 
 		if err := (reading.Value{Channel: channel}).Check(); err != nil || channel == reading.WholePayload {
 			return nil, errs.E(errs.Invalid, "channel must be a name of at most %d bytes to have a formula", reading.MaxName)
 		}
-		if a, b, found := p.UnlikeTerms(d.Formula.Text); found {
-			return nil, errs.E(errs.Invalid, "formula of %s: %s is in %s and %s in %s, which cannot be added; correct a unit, or multiply one by its factor",
-				reading.QuoteChannel(channel), reading.QuoteChannel(a), p.Units()[a], reading.QuoteChannel(b), p.Units()[b])
+		if err := p.CheckUnits(); err != nil {
+			return nil, err
 		}
 		if len(p.Metadata) > 0 && !allowed.Has(rbac.DeviceRead) { // its values would give the metadata away
 			return nil, errs.E(errs.Denied, "a formula with metadata requires the permission %q for the whole organisation", rbac.DeviceRead)

@@ -100,8 +100,7 @@ func TestFormulasKeepTheirUnits(t *testing.T) {
 	h.want("a", "kilo", 7.8, 0.2)
 	h.want("a", "sum", 7.8, 8)
 
-	expect(h.setUnit("kilo", "W", 0, 0, ""), `formula "kilo"`)
-	expect(h.setUnit("kilo", "W", 0, 0, PastConvert), "")
+	expect(h.setUnit("kilo", "W", 0, 0, ""), "") // its unit follows from its input and its factor
 	h.send(`{"p": 100}`)
 	h.want("a", "kilo", 7800, 200, 100)
 
