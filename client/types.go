@@ -708,7 +708,7 @@ type ChannelDisplay struct {
 type ChannelDisplays struct {
 	ChangedAt time.Time        `json:"changed_at,omitzero"` // When the devices changed to today's unit. Default: when the type did.
 	Channels  []ChannelDisplay `json:"channels"`
-	Past      string           `json:"past,omitzero"`      // Their readings from before a change of unit are to be converted, or were in today's unit.
+	Past      string           `json:"past,omitzero"`      // Their readings from before a change of unit are to be converted, or were in today's unit; undo takes back a convert.
 	TakeOver  bool             `json:"take_over,omitzero"` // A new formula may replace a channel that devices send.
 }
 
@@ -2011,6 +2011,7 @@ type FormulaDraft struct {
 	Device  string `json:"device"` // One of the type, as ID or TYPE:ID.
 	Formula string `json:"formula"`
 	MaxAge  string `json:"max_age,omitzero"` // As in the channel.
+	Unit    string `json:"unit,omitzero"`    // Of the result. Default: that of the channel.
 }
 
 // FormulaRow is as the API has it.

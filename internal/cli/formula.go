@@ -24,7 +24,7 @@ func formulaOf(d client.ChannelDisplay) string {
 
 // tryFormula prints the result of a channel's formula for a device's latest readings.
 func (e *env) tryFormula(ctx context.Context, r *remote, typ string, d client.ChannelDisplay, device string) error {
-	draft := client.FormulaDraft{Channel: d.Channel, Formula: formulaOf(d), MaxAge: d.MaxAge, Device: device}
+	draft := client.FormulaDraft{Channel: d.Channel, Formula: formulaOf(d), MaxAge: d.MaxAge, Unit: d.Unit, Device: device}
 	return answerOf(r.api().PreviewFormula(ctx, r.org, typ, draft)).print(e, func(trial client.FormulaTrial) error {
 		defer e.note("Nothing was saved.")
 		if len(trial.Rows) == 0 {

@@ -348,6 +348,7 @@ func (s *Set) buildRoutes(p Process) {
 		Viewer:    s.History.Mapper.Viewer,
 		Meanings:  s.History.Meanings,
 		Computed:  s.History.Computed,
+		Recorded:  s.History.Recorded,
 		Schemas:   s.Registry.Verifier.EventSchemas,
 		Refusals:  s.Registry.RefusalLog,
 		Guard:     networks.Guard(),

@@ -85,7 +85,8 @@ func (c catalog) Load(ctx context.Context, key delivery.Key) (*delivery.Job, err
 		if err != nil {
 			return nil, err
 		}
-		st.computed.beginBatch(func(q formula.Query) ([]reading.Value, error) { return c.cfg.Computed(ctx, key.Org, q) })
+		st.computed.beginBatch(func(q formula.Query) ([]reading.Value, error) { return c.computedFor(ctx, r, q) })
+		st.recorded.beginBatch(func(q reading.RecordedQuery) (reading.RecordedAnswer, error) { return c.cfg.Recorded(ctx, key.Org, q) })
 		return st.decide, c.prepare(ctx, st, rights)
 	}
 	Ends{c.cfg.Engine, c.cfg.Guard, c.cfg.Sockets}.attach(job, key, r.Owner.Principal, p, sourceState{c.Service, key})

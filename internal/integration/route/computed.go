@@ -2,9 +2,12 @@ package route
 
 import (
 	"cmp"
+	"context"
 	"reflect"
 	"slices"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/integration/route/delivery"
 	"github.com/keepmq/keepmq/internal/telemetry/formula"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
@@ -54,10 +57,10 @@ func (c *computedState) programOf(meanings reading.TypeMeanings, typ string) *fo
 	return p
 }
 
-// withComputed adds the computed channels to the readings of a device's message.
-func (s *stage) withComputed(o delivery.Outcome) delivery.Outcome {
+// withComputed adds the computed channels to the readings of a device's message. units are those that the device has named.
+func (s *stage) withComputed(o delivery.Outcome, units reading.ChannelUnits) delivery.Outcome {
 	m := &o.Message
-	if o.Verdict != delivery.Deliver || len(m.Readings) == 0 || s.plan.inbound != nil {
+	if len(m.Readings) == 0 || s.plan.inbound != nil {
 		return o
 	}
 	p := s.computed.programOf(s.meanings, m.Type)
@@ -71,12 +74,12 @@ func (s *stage) withComputed(o delivery.Outcome) delivery.Outcome {
 			Value: v.Number, Residue: v.Residue, Text: v.Text,
 		}
 	}
-	values, complete := s.computed.evaluate(p, event)
+	values, complete := s.computed.evaluate(p.WithUnits(units), event)
 	if !complete && s.computed.recorded != nil {
-		q := formula.Query{Source: m.Type + ":" + m.Device, Channels: p.Outputs(), Arrived: m.Time, Limited: s.rights.limited}
+		q := formula.Query{Source: m.Type + ":" + m.Device, Channels: p.Outputs(), Arrived: m.Time}
 		var err error
 		if values, err = s.computed.read(m.ID, q, event); err != nil {
-			return rejected(err)
+			return waiting(err)
 		}
 	}
 	m.Readings = append(m.Readings, values...)
@@ -134,4 +137,15 @@ func (c *computedState) read(id string, q formula.Query, event []tsdb.Reading) (
 		c.given[key] = cmp.Or(c.given[key], id)
 		return c.given[key] != id
 	}), err
+}
+
+// computedFor asks the history for a route's computed values. One that is limited to some devices sees only
+// the customer who had the device when the message arrived, since a running total would show what an earlier one has used.
+func (s *Service) computedFor(ctx context.Context, route *record, q formula.Query) ([]reading.Value, error) {
+	err := s.cfg.Access.May(ctx, route.Owner.Actor(), route.key.Org, rbac.EventReceive, rbac.WholeOrg)
+	if err != nil && errs.CodeOf(err) != errs.Denied {
+		return nil, err
+	}
+	q.Limited = err != nil
+	return s.cfg.Computed(ctx, route.key.Org, q)
 }

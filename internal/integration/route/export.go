@@ -26,9 +26,10 @@ import (
 const (
 	getDefinition rpc.Method[struct{}, definition] = "route.definition"
 	// getTerms takes the number of the terms that the worker has, and returns nil if they still hold.
-	getTerms    rpc.Method[uint64, *terms]                 = "route.terms"
-	noteRefusal rpc.Notice[refusal.Refusal]                = "route.refusal"
-	getComputed rpc.Method[formula.Query, []reading.Value] = "route.computed"
+	getTerms    rpc.Method[uint64, *terms]                                = "route.terms"
+	noteRefusal rpc.Notice[refusal.Refusal]                               = "route.refusal"
+	getComputed rpc.Method[formula.Query, []reading.Value]                = "route.computed"
+	getRecorded rpc.Method[reading.RecordedQuery, reading.RecordedAnswer] = "route.recorded"
 )
 
 // A definition is a route with its secrets. It is neither stored nor logged.
@@ -48,6 +49,7 @@ type definition struct {
 type terms struct {
 	Number  uint64     // from 1; rises with each change
 	Grant   *auth.Spec // it has no Common, which only devices have
+	Limited bool       `cbor:",omitempty"`
 	Devices access.DeviceSpec
 	Topics  mapping.TableSpec
 	Types   typeFacts
@@ -81,7 +83,10 @@ func (s *Service) export(mux *rpc.Mux, job *delivery.Job, r *record, p *plan) {
 	})
 	noteRefusal.Handle(mux, s.noteRefusal)
 	getComputed.Handle(mux, func(ctx context.Context, q formula.Query) ([]reading.Value, error) {
-		return s.cfg.Computed(ctx, r.key.Org, q)
+		return s.computedFor(ctx, r, q)
+	})
+	getRecorded.Handle(mux, func(ctx context.Context, q reading.RecordedQuery) (reading.RecordedAnswer, error) {
+		return s.cfg.Recorded(ctx, r.key.Org, q)
 	})
 	owner := s.newRightsCache(r, p)
 	var last atomic.Pointer[terms]
@@ -110,7 +115,7 @@ func (s *Service) termsOf(ctx context.Context, r *record, p *plan, owner *rights
 		s.cfg.Runner.Wake()
 		return nil, errs.E(errs.Unavailable, "the route restarts, because a device type now has a preset")
 	}
-	t := &terms{Devices: rights.devices.Spec(), Topics: rights.table.Spec()}
+	t := &terms{Limited: rights.limited, Devices: rights.devices.Spec(), Topics: rights.table.Spec()}
 	if rights.grant != nil {
 		t.Grant = new(rights.grant.Spec())
 	}
@@ -144,6 +149,9 @@ func (e Ends) Import(ctx context.Context, control *rpc.Conn, key delivery.Key) (
 		}
 		clear(st.topics)
 		st.computed.beginBatch(func(q formula.Query) ([]reading.Value, error) { return getComputed.Call(ctx, control, q) })
+		st.recorded.beginBatch(func(q reading.RecordedQuery) (reading.RecordedAnswer, error) {
+			return getRecorded.Call(ctx, control, q)
+		})
 		if t == nil {
 			return st.decide, nil
 		}
@@ -163,7 +171,7 @@ func (t *terms) apply(st *stage, owner auth.Principal) error {
 	if err != nil {
 		return err
 	}
-	r := &rights{who: owner, table: table, devices: t.Devices.Set(table)}
+	r := &rights{who: owner, table: table, limited: t.Limited, devices: t.Devices.Set(table)}
 	if t.Grant != nil {
 		r.grant = auth.NewGrant(*t.Grant)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/mapping"
 	"github.com/keepmq/keepmq/internal/storage/engine"
 	"github.com/keepmq/keepmq/internal/telemetry/mapper"
+	"github.com/keepmq/keepmq/internal/telemetry/payload"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
@@ -62,15 +63,20 @@ func (s *stage) withDecoded(m destination.Message, d decoded) delivery.Outcome {
 		return notReceived
 	}
 	m.Type, m.Device, _ = strings.Cut(source, ":")
+	var units reading.ChannelUnits
 	for _, e := range d.events {
 		if e.Source != source { // a message has one device at its destination
 			lost += len(e.Values)
 			continue
 		}
+		var err error
+		if units, err = s.recorded.follow(s.meanings, source, &e.Event); err != nil {
+			return waiting(err)
+		}
 		m.Readings = append(m.Readings, e.Values...)
 	}
 	numberUntimed(m.Readings)
-	return delivery.Outcome{Message: m, LostValues: lost}
+	return s.withComputed(delivery.Outcome{Message: m, LostValues: lost}, units)
 }
 
 // numberUntimed gives each channel's readings without a time rising nanoseconds, as the history does.
@@ -128,6 +134,7 @@ func (s *stage) withReadings(m destination.Message, document []byte, facts topic
 	if message.Name == "" {
 		message.Name = "value"
 	}
+	origin := reading.Origin{Event: match.Name}
 	if !transformed {
 		message.Format, message.Type, message.Meanings = match.Format, match.Type, s.meanings[match.Type]
 		message.Decoder = s.rights.table.DecoderOf(match)
@@ -137,6 +144,9 @@ func (s *stage) withReadings(m destination.Message, document []byte, facts topic
 		}
 		if mapped != nil {
 			message.TimeField = mapped.TimeField
+		}
+		if mapped != nil && !match.IsStandard() {
+			origin = payload.OriginOf(mapped, match)
 		}
 	}
 	event := reading.ParseEvent(message)
@@ -148,9 +158,26 @@ func (s *stage) withReadings(m destination.Message, document []byte, facts topic
 		}
 		lost += problem.Lost
 	}
+	if transformed {
+		m.Readings = event.Values
+		numberUntimed(m.Readings)
+		// The history reports the wrong times of devices, but never sees those that a transformation makes.
+		_, hasWrongTime := event.Problems["clock"]
+		return delivery.Outcome{Message: m, LostValues: lost, ReplacedTime: hasWrongTime}
+	}
+	source := m.Topic
+	if m.Device != "" {
+		source = m.Type + ":" + m.Device
+	}
+	var units reading.ChannelUnits
+	if s.plan.inbound == nil && len(event.Values) > 0 {
+		event.From(origin)
+		var err error
+		if units, err = s.recorded.follow(s.meanings, source, &event); err != nil {
+			return waiting(err)
+		}
+	}
 	m.Readings = event.Values
 	numberUntimed(m.Readings)
-	// The history reports the wrong times of devices, but never sees those that a transformation makes.
-	_, hasWrongTime := event.Problems["clock"]
-	return delivery.Outcome{Message: m, LostValues: lost, ReplacedTime: transformed && hasWrongTime}
+	return s.withComputed(delivery.Outcome{Message: m, LostValues: lost}, units)
 }

@@ -52,6 +52,8 @@ type Config struct {
 	Meanings func(context.Context, auth.OrgID) (reading.TypeMeanings, error)
 	// Computed returns the values that the history has computed from a message.
 	Computed func(context.Context, auth.OrgID, formula.Query) ([]reading.Value, error)
+	// Recorded returns the labels and the units that the history has given a source.
+	Recorded func(context.Context, auth.OrgID, reading.RecordedQuery) (reading.RecordedAnswer, error)
 	// Schemas returns the event schemas of an organisation's device types.
 	Schemas func(context.Context, auth.OrgID) (eventschema.Spec, error)
 	// Refusals is told of invalid events that routes publish.

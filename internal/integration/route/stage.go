@@ -30,6 +30,7 @@ type stage struct {
 	meanings reading.TypeMeanings  // only if it needs readings
 	topics   map[string]topicFacts // cache
 	computed computedState
+	recorded recordedState
 
 	// Only for records.
 	types      []string
@@ -194,7 +195,7 @@ func (s *stage) decide(in *delivery.Input) delivery.Outcome {
 		return s.toTopic(in, m)
 	}
 	if isDecoded && !transformed {
-		return keepRaw(s.withComputed(s.withDecoded(m, decoded)), revisions)
+		return keepRaw(s.withDecoded(m, decoded), revisions)
 	}
 	if transformed {
 		document = m.Payload
@@ -205,9 +206,6 @@ func (s *stage) decide(in *delivery.Input) delivery.Outcome {
 	if !stated.IsZero() {
 		inheritTime(outcome.Message.Readings, stated)
 	}
-	if !transformed {
-		outcome = s.withComputed(outcome)
-	}
 	return keepRaw(outcome, revisions)
 }
 
@@ -217,6 +215,11 @@ func (s *stage) documentOf(in *delivery.Input, payload []byte, facts topicFacts)
 		return payload, nil
 	}
 	return s.rights.table.DecodeMatch(facts.match, payload, in.Retain)
+}
+
+// waiting is the outcome of a message that needs the history while that cannot answer.
+func waiting(err error) delivery.Outcome {
+	return delivery.Outcome{Verdict: delivery.Wait, Reason: errs.Message(err)}
 }
 
 func rejected(err error) delivery.Outcome {

@@ -158,13 +158,16 @@ func (b *borrower) judge(ctx context.Context, readings []tsdb.Reading, only func
 				continue
 			}
 			needsControl := b.mayIgnoreTexts(r, series) || slices.ContainsFunc(series, hasEnded)
-			if found && (held.Watch == nil || !needsControl && held.Watch.absorb(r.on(source), series)) {
+			if found && (held.Watch == nil || !needsControl && held.Watch.absorb(r.on(source, series[0].Unit), series)) {
 				continue
 			}
 			if kept == nil {
 				kept = slices.Clone(series)
 			}
-			all = append(all, referral{Key: key, Watch: held.Watch, Readings: kept, Backlog: kept[0].Arrived < b.began, Again: only != nil})
+			all = append(all, referral{
+				Key: key, Watch: held.Watch, Readings: kept, Unit: kept[0].Unit,
+				Backlog: kept[0].Arrived < b.began, Again: only != nil,
+			})
 		}
 	}
 	return b.refer(ctx, all)

@@ -56,7 +56,11 @@ func (s *Service) Details(ctx context.Context, a iam.Actor, org auth.OrgID, alar
 	for i := range all {
 		d := &all[i]
 		rule, exists := byName[d.Rule]
-		rule = rule.on(d.Source).forPart(d.part)
+		converted, err := s.ruleOn(ctx, org, new(rule.forPart(d.part)), d.Source)
+		if err != nil {
+			return all, err
+		}
+		rule = *converted
 		// A rule that has changed since no longer describes why the alarm was raised. A change of Equals does not show in the summary.
 		if !exists || rule.PublicCondition() != d.Condition || d.State == Cleared && rule.Equals != "" {
 			continue

@@ -196,9 +196,13 @@ func (s *Service) routeAgain(ctx context.Context, b *board, alarms []Alarm) erro
 func (s *Service) routeStored(ctx context.Context, r *running, contacts []*alert.Recipient, sources []string) error {
 	org := r.board.org
 	displayOf := s.displays(ctx, org)
+	named, err := s.namedUnits(ctx, org, &r.Rule, sources...)
+	if err != nil {
+		return err
+	}
 	displays := map[string]*history.Display{}
 	for _, source := range sources {
-		displays[source] = displayOf(source, r.Channel)
+		displays[source] = withNamedUnit(displayOf(source, r.Channel), named[source])
 	}
 	return s.DB.Update(ctx, func(tx *store.Tx) error {
 		x, err := s.newRouter(ctx, tx, r, contacts, sources)

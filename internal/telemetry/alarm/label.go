@@ -59,7 +59,7 @@ func labelNotice(n *alert.AlarmNotice, r *Rule, display *history.Display) {
 	if display == nil {
 		return
 	}
-	r = r.on(n.Device)
+	r = r.on(n.Device, display.Unit)
 	n.Label, n.Unit = display.Label, display.Unit
 	n.StateName = display.States[cmp.Or(n.Text, string(n.Value))]
 	if n.Condition == r.PublicCondition() { // otherwise the rule has changed since the alarm was raised

@@ -105,8 +105,12 @@ func (s *Service) readLateCase(ctx context.Context, r *running, source string, t
 		c.postpone(0, through+history.LatePause.Milliseconds())
 		return c, nil
 	}
+	rule, err := s.ruleOn(ctx, r.board.org, &r.Rule, source)
+	if err != nil {
+		return c, err
+	}
 	_, err = s.History.Store.Read(ctx, r.board.org, tsdb.Name{Source: source, Channel: r.Channel}, func(v tsdb.View) (err error) {
-		c.excursions, err = findExcursions(v, r.on(source), periods)
+		c.excursions, err = findExcursions(v, rule, periods)
 		return err
 	})
 	if err != nil {
@@ -158,7 +162,8 @@ func (s *Service) decideCase(ctx context.Context, r *running, c *lateCase, throu
 	}
 	w, _ := r.watches.get(c.source)
 	held := w.timeline.held
-	endsWithViolation := len(held) > 0 && r.on(c.source).mayViolate(held[len(held)-1]) // the upload may go on, or be from a clock that was set back
+	// Such an upload may go on, or be from a clock that was set back.
+	endsWithViolation := len(held) > 0 && r.on(c.source, held[0].Unit).mayViolate(held[len(held)-1])
 	doubtUntil := c.arrived + missingEndWait.Milliseconds()
 	standsAlready := false
 	for i := range c.excursions {

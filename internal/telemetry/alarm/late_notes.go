@@ -59,7 +59,7 @@ func (n *lateNotes) addSetBack(key watchKey, from int64) {
 // observeEvent is like watch.observe, but leaves readings about the past to judgeLate.
 func (b *board) observeEvent(r *running, w *watch, event []tsdb.Reading) (present []transition) {
 	key, before := watchKey{r, event[0].Source}, w.timeline
-	rule := r.on(key.source)
+	rule := r.on(key.source, event[0].Unit)
 	late := w.lateViolations(rule, event)
 	all := w.observe(rule, event, &b.coverage)
 	if setBack := len(before.held) > 0 && w.timeline.time < before.time; setBack {
@@ -116,7 +116,7 @@ func (s *Service) Computed(ctx context.Context, org auth.OrgID, values []tsdb.Re
 			for _, r := range b.rules[x.Channel] {
 				if isPresent {
 					r.recall(x.Source, false)
-				} else if r.selects(x.Source, r.members) && r.on(x.Source).mayViolate(x) {
+				} else if r.selects(x.Source, r.members) && r.on(x.Source, x.Unit).mayViolate(x) {
 					b.late.addReadings(watchKey{r, x.Source}, x)
 				}
 			}

@@ -177,6 +177,9 @@ func (l *lender) judge(ctx context.Context, rules map[uint64]*running, all []ref
 		if !found || len(x.Readings) == 0 {
 			continue
 		}
+		for i := range x.Readings {
+			x.Readings[i].Unit = x.Unit
+		}
 		firing, since := w.firing, w.pendingSince
 		changes = l.b.observe(changes, r, &w, x.Readings)
 		if x.Backlog && (w.firing != firing || w.pendingSince != since) {

@@ -37,10 +37,20 @@ func (s *Service) LimitRules(ctx context.Context, a iam.Actor, org auth.OrgID, d
 				}
 			}
 			if r.selects(source, members) {
-				limits = append(limits, *r.on(source))
+				limits = append(limits, r)
 			}
 		}
 		return nil
 	})
-	return limits, err
+	if err != nil {
+		return nil, err
+	}
+	for i := range limits {
+		converted, err := s.ruleOn(ctx, org, &limits[i], source)
+		if err != nil {
+			return nil, err
+		}
+		limits[i] = *converted
+	}
+	return limits, nil
 }

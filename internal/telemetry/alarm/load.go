@@ -200,6 +200,12 @@ func (l *loader) review(ctx context.Context, r *running, sources []string, judge
 			return err
 		}
 	}
+	var named map[string]string
+	if judge {
+		if named, err = l.s.namedUnits(ctx, l.b.org, &r.Rule, unwatched...); err != nil {
+			return err
+		}
+	}
 	if judge && l.s.RemoteHistory {
 		covered := slices.DeleteFunc(slices.Clone(unwatched), func(source string) bool { return !covers(source) })
 		if err := l.prefetch(ctx, r.Channel, covered); err != nil {
@@ -230,7 +236,7 @@ func (l *loader) review(ctx context.Context, r *running, sources []string, judge
 		case !judge:
 			r.put(source, &w, 0)
 		default:
-			if err := l.restore(ctx, r, source, &w, stored.pendingSince); err != nil {
+			if err := l.restore(ctx, r, source, named[source], &w, stored.pendingSince); err != nil {
 				return err
 			}
 		}
@@ -248,12 +254,14 @@ func (l *loader) readUnitChanges(ctx context.Context, channel string) (err error
 }
 
 // restore has a new watch judge the current value, and continues the delay that began at since, if any.
-func (l *loader) restore(ctx context.Context, r *running, source string, w *watch, since int64) error {
+// named is the unit that the source has named.
+func (l *loader) restore(ctx context.Context, r *running, source, named string, w *watch, since int64) error {
 	name := tsdb.Name{Source: source, Channel: r.Channel}
 	last, err := l.readLatest(ctx, name)
 	if err != nil {
 		return err
 	}
+	last.Unit = named
 	_, hasEarlierUnit := l.unitChanges[r.Channel].After(source, last.Time)
 	last.current = last.current && !(hasEarlierUnit && r.hasNumbers())
 	switch inFlight := l.inFlight[name]; {
@@ -311,7 +319,7 @@ func (l *loader) judgeLatest(r *running, w *watch, last latest) {
 			all = append(all, w.set(false))
 		}
 	case last.current:
-		all = w.observe(r.on(last.Source), []tsdb.Reading{last.Reading}, &l.b.coverage)
+		all = w.observe(r.on(last.Source, last.Unit), []tsdb.Reading{last.Reading}, &l.b.coverage)
 	default:
 		w.heard = max(w.heard, last.Arrived)
 		w.timeline = last.timeline()

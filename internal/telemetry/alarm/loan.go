@@ -41,6 +41,7 @@ type referral struct {
 	Key      loanKey
 	Watch    *packedWatch        `cbor:",omitempty"`
 	Readings tsdb.PackedReadings `cbor:",omitempty"`
+	Unit     string              `cbor:",omitempty"` // of the readings
 	Backlog  bool                `cbor:",omitempty"` // they may be from an earlier layout, and the source may now belong to another borrower
 	Again    bool                `cbor:",omitempty"` // the watch may have seen some of them, or loaded them from the history
 }

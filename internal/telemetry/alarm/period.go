@@ -110,8 +110,8 @@ func (s *Service) LimitSet(ctx context.Context, a iam.Actor, org auth.OrgID) (Li
 	return set, nil
 }
 
-// Range returns the interval in which a source's channel violates no rule. An end without a limit is infinite.
-func (set LimitSet) Range(source, channel string) (lowest, highest float64) {
+// Range returns the interval in which a source's channel violates no rule, in the channel's own unit. An end without a limit is infinite.
+func (set LimitSet) Range(source, channel, unit string) (lowest, highest float64) {
 	lowest, highest = math.Inf(-1), math.Inf(1)
 	rules := set.byChannel[channel]
 	for plain := range reading.PlainNames(channel) {
@@ -121,7 +121,7 @@ func (set LimitSet) Range(source, channel string) (lowest, highest float64) {
 		if !set.within.Has(source) || !x.rule.selects(source, x.members) {
 			continue
 		}
-		rule := x.rule.on(source)
+		rule := x.rule.on(source, unit)
 		if rule.Below != nil {
 			lowest = max(lowest, *rule.Below)
 		}

@@ -50,9 +50,13 @@ func (s *Service) Preview(ctx context.Context, a iam.Actor, org auth.OrgID, r Ru
 	p := Preview{Oldest: now, Partial: len(channels) > maxPreviewSources, Warning: s.withWarning(ctx, a, reader, r).Warning}
 	budget := previewBudget{maxPreviewReadings, time.Now().Add(maxPreviewTime)}
 	for _, c := range channels[:min(len(channels), maxPreviewSources)] {
+		converted, err := s.ruleOn(ctx, org, &r, c.Source)
+		if err != nil {
+			return Preview{}, err
+		}
 		var x replay
-		err := c.Read(ctx, func(v tsdb.View) error {
-			x = replay{rule: r.on(c.Source)}
+		err = c.Read(ctx, func(v tsdb.View) error {
+			x = replay{rule: converted}
 			return x.run(v, now, &budget)
 		})
 		p.add(x)

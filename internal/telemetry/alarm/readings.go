@@ -42,7 +42,6 @@ func (s *Service) fillReadings(ctx context.Context, x *alert.Readings, org auth.
 	if err != nil {
 		return err
 	}
-	rule = *rule.on(raised.Device)
 	x.Hours = rule.Hours
 	if strings.HasPrefix(raised.Condition, rule.Channel+"[") {
 		parts, err := store.Column[string](store.ForOrg(ctx, string(org)), s.DB, `SELECT part FROM alarm WHERE org = $1 AND id = $2`, org, raised.ID)
@@ -51,6 +50,11 @@ func (s *Service) fillReadings(ctx context.Context, x *alert.Readings, org auth.
 		}
 		rule = rule.forPart(parts[0])
 	}
+	named, err := s.History.NamedUnits(ctx, org, rule.Channel, raised.Device)
+	if err != nil {
+		return err
+	}
+	rule = *rule.on(raised.Device, named[raised.Device])
 	unchanged := rule.PublicCondition() == raised.Condition
 	if !unchanged && !strings.HasPrefix(raised.Condition, rule.Channel+" ") {
 		return nil // the rule watches another channel now
@@ -59,6 +63,7 @@ func (s *Service) fillReadings(ctx context.Context, x *alert.Readings, org auth.
 	if declared := s.displays(ctx, org)(raised.Device, rule.Channel); declared != nil {
 		display = *declared
 	}
+	display.Unit = cmp.Or(display.Unit, named[raised.Device])
 	x.Label, x.Silent = cmp.Or(display.Label, rule.Channel), rule.Silent != 0
 	if unchanged {
 		x.Condition = rule.describeAs(x.Label, "matching the rule", withUnit(cmp.Or(display.Unit, rule.Unit)))

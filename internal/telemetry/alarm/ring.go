@@ -38,6 +38,9 @@ func (s *Service) apply(ctx context.Context, org auth.OrgID, changes []change) (
 	for i, c := range changes {
 		changes[i].at, changes[i].display = s.stamp(), displayOf(c.source, c.rule.Channel)
 	}
+	if err := s.addNamedUnits(ctx, org, changes); err != nil {
+		return err
+	}
 	var contacts []*alert.Recipient
 	if slices.ContainsFunc(changes, func(c change) bool { return c.firing }) {
 		if contacts, err = s.recipients(ctx, org); err != nil {
@@ -277,7 +280,7 @@ func (x *router) newAlarm(ctx context.Context, c change, grouped bool) (Alarm, a
 	if grouped {
 		a.ID = strconv.FormatInt(c.at, 36) + a.ID[:4] // in order, so that a batch writes to few pages of the index
 	}
-	n := a.notice(r.Channel, x.conditionOn(c.source), c.reading)
+	n := a.notice(r.Channel, x.conditionOn(c), c.reading)
 	labelNotice(&n, &r.Rule, c.display)
 	a.Summary = n.Summary()
 	if grouped {
@@ -287,12 +290,12 @@ func (x *router) newAlarm(ctx context.Context, c change, grouped bool) (Alarm, a
 	return a, n, x.Alerts.AlarmRaised(ctx, x.tx, a.org, r.Severity, n) // which puts it on the audit record
 }
 
-// conditionOn returns the rule's condition in the unit of a source's readings.
-func (x *router) conditionOn(source string) string {
+// conditionOn returns the rule's condition in the unit of a change's reading.
+func (x *router) conditionOn(c change) string {
 	if x.rule.ByType == nil {
 		return x.condition
 	}
-	return x.rule.on(source).PublicCondition()
+	return x.rule.on(c.source, c.unit()).PublicCondition()
 }
 
 // stamp returns the time in microseconds, later than any before, so that the alarms of one

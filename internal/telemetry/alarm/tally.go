@@ -92,7 +92,7 @@ func (s *Service) worstOf(ctx context.Context, r alert.TallyRequest, alarms []ta
 	defer cancel()
 	if rule, err := s.rule(ctx, r.Org, r.Rule); err == nil && (rule.Above != nil || rule.Below != nil) {
 		for i, a := range alarms {
-			alarms[i].excess = s.excessOf(ctx, r, rule.on(a.source).forPart(a.part), rule.Unit, a.source)
+			alarms[i].excess = s.excessOf(ctx, r, rule.forPart(a.part), a.source)
 		}
 		slices.SortStableFunc(alarms, func(a, b tallied) int { return cmp.Compare(b.excess, a.excess) })
 	}
@@ -102,13 +102,14 @@ func (s *Service) worstOf(ctx context.Context, r alert.TallyRequest, alarms []ta
 	return ids
 }
 
-// excessOf returns how far a source is beyond the limits of a rule in its own unit. The result is in the unit in.
-func (s *Service) excessOf(ctx context.Context, r alert.TallyRequest, rule Rule, in, source string) float64 {
+// excessOf returns how far a source is beyond the limits of a rule, in the unit of that rule.
+func (s *Service) excessOf(ctx context.Context, r alert.TallyRequest, stored Rule, source string) float64 {
 	excess := math.Inf(-1)
-	if ctx.Err() != nil {
+	rule, err := s.ruleOn(ctx, r.Org, &stored, source)
+	if err != nil || ctx.Err() != nil {
 		return excess
 	}
-	_, err := s.History.Store.Read(ctx, r.Org, tsdb.Name{Source: source, Channel: rule.Channel}, func(v tsdb.View) error {
+	_, err = s.History.Store.Read(ctx, r.Org, tsdb.Name{Source: source, Channel: rule.Channel}, func(v tsdb.View) error {
 		last, found, err := v.Last()
 		if err != nil || !found || last.Count == 0 {
 			return err
@@ -124,6 +125,6 @@ func (s *Service) excessOf(ctx context.Context, r alert.TallyRequest, rule Rule,
 	if err != nil {
 		return math.Inf(-1)
 	}
-	c, _ := unit.Between(rule.Unit, in)
+	c, _ := unit.Between(rule.Unit, stored.Unit)
 	return c.Difference(excess)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/unit"
+	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
@@ -19,15 +20,80 @@ import (
 )
 
 // The numbers of a rule are in its Unit or, without one, in the unit of its channel. A rule gets a Unit when its owner states one,
-// or as soon as its devices may differ. It is then converted to the unit of each device type; readings are judged as they are recorded.
+// or as soon as its devices may differ. It is then converted to the unit that the channel has on each device; readings are judged as they are recorded.
 
-// on returns the rule with its numbers in the unit that a source has. Do not modify the result.
-func (r *Rule) on(source string) *Rule {
+// on returns the rule with its numbers in the unit that a source has. named is the one that the source itself has named, or "".
+// Do not modify the result.
+func (r *Rule) on(source, named string) *Rule {
 	if r.ByType == nil {
 		return r
 	}
 	typ, _, _ := strings.Cut(source, ":")
-	return cmp.Or(r.ByType[typ], r.ByType[""], r)
+	switch stated := r.ByType[typ]; {
+	case stated != nil && typ != "":
+		return stated
+	case named == r.Unit:
+		return r
+	case named != "":
+		return r.inUnit(named, false)
+	}
+	return cmp.Or(r.ByType[""], r)
+}
+
+// namedUnits returns the units that some sources have named for a rule's channel, if the rule depends on them.
+func (s *Service) namedUnits(ctx context.Context, org auth.OrgID, r *Rule, sources ...string) (map[string]string, error) {
+	if r.ByType == nil || len(sources) == 0 {
+		return map[string]string{}, nil
+	}
+	return s.History.NamedUnits(ctx, org, r.Channel, sources...)
+}
+
+// ruleOn is Rule.on for a caller that has no reading of the source.
+func (s *Service) ruleOn(ctx context.Context, org auth.OrgID, r *Rule, source string) (*Rule, error) {
+	named, err := s.namedUnits(ctx, org, r, source)
+	return r.on(source, named[source]), err
+}
+
+// addNamedUnits gives the displays of some changes the units that their sources have named, unless their types state one.
+func (s *Service) addNamedUnits(ctx context.Context, org auth.OrgID, changes []change) error {
+	unknown := map[*running][]string{}
+	for _, c := range changes {
+		if c.unit() == "" {
+			unknown[c.rule] = append(unknown[c.rule], c.source)
+		}
+	}
+	named := map[*running]map[string]string{}
+	for r, sources := range unknown {
+		var err error
+		if named[r], err = s.namedUnits(ctx, org, &r.Rule, sources...); err != nil {
+			return err
+		}
+	}
+	for i, c := range changes {
+		changes[i].display = withNamedUnit(c.display, cmp.Or(c.unit(), named[c.rule][c.source]))
+	}
+	return nil
+}
+
+// unit returns the unit of a change's reading, as far as the change knows it.
+func (c change) unit() string {
+	switch {
+	case c.display != nil && c.display.Unit != "":
+		return c.display.Unit
+	case c.reading != nil:
+		return c.reading.Unit
+	}
+	return ""
+}
+
+// withNamedUnit returns a display that has a unit, if there is one. The display may be nil.
+func withNamedUnit(display *history.Display, named string) *history.Display {
+	if named == "" || display != nil && display.Unit != "" {
+		return display
+	}
+	own := *cmp.Or(display, &history.Display{})
+	own.Unit = named
+	return &own
 }
 
 // onlyType returns the one type that the rule's devices can have, or "".
@@ -72,12 +138,19 @@ func (r Rule) converted(value, difference func(float64) float64) Rule {
 }
 
 // inUnit returns a copy in another unit. If the rule's own does not convert to that, the copy has the same numbers and unit.
-func (r Rule) inUnit(to string) *Rule {
+// isDifference says that the channel's values are differences.
+func (r Rule) inUnit(to string, isDifference bool) *Rule {
 	r.ByType = nil
-	if c, _ := unit.Between(r.Unit, to); c.Changes() {
-		r = r.converted(c.Apply, c.Difference)
-		r.Unit = to
+	c, _ := unit.Between(r.Unit, to)
+	if !c.Changes() {
+		return &r
 	}
+	value := c.Apply
+	if isDifference {
+		value = c.Difference
+	}
+	r = r.converted(value, c.Difference)
+	r.Unit = to
 	return &r
 }
 
@@ -104,9 +177,9 @@ func (r *Rule) readUnits(ctx context.Context, tx *store.Tx, org auth.OrgID, know
 	if r.Unit == "" {
 		return nil
 	}
-	byType := map[string]*Rule{"": r.inUnit(units.InName)}
+	byType := map[string]*Rule{"": r.inUnit(units.InName, false)}
 	for typ, own := range units.Stated {
-		byType[typ] = r.inUnit(own)
+		byType[typ] = r.inUnit(own, units.Differences[typ])
 	}
 	r.ByType = byType
 	return nil
@@ -123,6 +196,45 @@ func (r *Rule) unitsInScope(ctx context.Context, tx *store.Tx, units history.Typ
 	return nil, nil
 }
 
+// namedInScope returns the different units that the rule's devices have named for its channel, unless their types state one.
+// It leaves out those that nothing converts to.
+func (r *Rule) namedInScope(ctx context.Context, tx *store.Tx, org auth.OrgID, stated history.TypeUnits) (units []string, err error) {
+	bySource, err := history.ReadNamedUnits(ctx, tx, org, r.onlyType(), r.Channel)
+	if err != nil {
+		return nil, err
+	}
+	sources := slices.Sorted(maps.Keys(bySource))
+	var members *devices.Matcher
+	if r.hasMembers() && len(sources) > 0 {
+		if members, err = r.membersAmong(ctx, tx, org, sources); err != nil {
+			return nil, err
+		}
+	}
+	for _, source := range sources {
+		typ, _, _ := strings.Cut(source, ":")
+		own := bySource[source].Unit
+		if stated.Stated[typ] == "" && unit.IsKnown(own) && !slices.Contains(units, own) && r.selects(source, members) {
+			units = append(units, own)
+		}
+	}
+	return units, nil
+}
+
+// withConvertible adds named units to those of types. A device that names a unit of another quantity must not prevent a rule
+// for all others. So if the rule has its own unit, such units are left out.
+func withConvertible(units, named []string, own string) []string {
+	if i := slices.IndexFunc(named, func(u string) bool { return unit.Converts(u, own) }); len(units) == 0 && i >= 0 {
+		units = append(units, named[i])
+	}
+	for _, u := range named {
+		isKnown := slices.ContainsFunc(units, func(other string) bool { return history.SameUnit(u, other) })
+		if len(units) == 0 || !isKnown && (own == "" || unit.Converts(u, units[0])) {
+			units = append(units, u)
+		}
+	}
+	return units
+}
+
 // sameNumbers reports whether two rules compare one channel with the same numbers.
 func sameNumbers(a, b *Rule) bool {
 	same := func(x, y *float64) bool { return x == nil && y == nil || x != nil && y != nil && *x == *y }
@@ -133,6 +245,9 @@ func sameNumbers(a, b *Rule) bool {
 func (s *Service) prepareUnit(ctx context.Context, org auth.OrgID, r *Rule, old Rule) error {
 	if !r.hasNumbers() {
 		r.Unit = ""
+	}
+	if r.hasNumbers() && !sameNumbers(r, &old) && !resource.IsApplying(ctx) && !resource.IsImporting(ctx) {
+		s.History.AwaitUnits(ctx, org)
 	}
 	return store.Assuming(s.DB).View(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
 		known := map[string]history.TypeUnits{}
@@ -147,16 +262,21 @@ func (s *Service) prepareUnit(ctx context.Context, org auth.OrgID, r *Rule, old 
 		if err != nil {
 			return err
 		}
+		named, err := r.namedInScope(ctx, tx, org, known[r.Channel])
+		if err != nil {
+			return err
+		}
+		units = withConvertible(units, named, r.Unit)
 		if err := r.checkUnit(units, &old); err != nil {
 			return err
 		}
-		// A device of a type with another unit may come later. A configuration file must read back what it has written.
-		differs := func(other string) bool { return !history.SameUnit(other, units[0]) && unit.Converts(other, units[0]) }
-		spans := r.Source == "" && r.Type == ""
-		if r.Unit != "" || !spans || len(units) != 1 || resource.IsApplying(ctx) {
+		// A device with another unit may come later. A configuration file must read back what it has written.
+		if r.Unit != "" || len(units) != 1 || resource.IsApplying(ctx) {
 			return nil
 		}
-		if slices.ContainsFunc(slices.Collect(maps.Values(known[r.Channel].Stated)), differs) {
+		differs := func(other string) bool { return !history.SameUnit(other, units[0]) && unit.Converts(other, units[0]) }
+		spans := r.Source == "" && r.Type == ""
+		if slices.Contains(named, units[0]) || spans && slices.ContainsFunc(slices.Collect(maps.Values(known[r.Channel].Stated)), differs) {
 			r.Unit = units[0]
 		}
 		return r.readUnits(ctx, tx, org, known)
@@ -174,7 +294,7 @@ func (r *Rule) checkUnit(units []string, old *Rule) error {
 	}
 	switch {
 	case !fitsAll(units[0]):
-		return errs.E(errs.Invalid, "channel %s is in %s on these devices, which do not convert; make a rule for each type", channel, listed)
+		return errs.E(errs.Invalid, "channel %s is in %s on these devices, which do not convert; make a rule for each type, or for each group", channel, listed)
 	case r.Unit != "" && !fitsAll(r.Unit):
 		return errs.E(errs.Invalid, "unit %s does not convert to %s, which %s has; give that unit", r.Unit, listed, channel)
 	case r.Unit != "":
@@ -262,7 +382,7 @@ func (r Rule) following(ctx context.Context, tx *store.Tx, x *history.Redefiniti
 	case resource.IsApplying(ctx) && r.Unit != "" && unit.Converts(r.Unit, step.To):
 		return r, nil
 	case !x.Allows(step, r.dependent()):
-		if r.Unit != "" && step.Effect == history.Relabelled {
+		if r.Unit != "" && step.To != "" && step.Effect == history.Relabelled {
 			r.Unit = step.To
 		}
 		return r, nil

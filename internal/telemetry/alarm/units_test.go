@@ -108,7 +108,7 @@ func TestRuleAcrossTypesKeepsItsUnit(t *testing.T) {
 		t.Errorf("the summary is %q", got)
 	}
 	limits := require.Value(w.LimitSet(t.Context(), w.admin, w.org))
-	if _, highest := limits.Range("fridge:a", "celsius"); highest != 50 {
+	if _, highest := limits.Range("fridge:a", "celsius", "°F"); highest != 50 {
 		t.Errorf("a report's limit is %v", highest)
 	}
 	if rules := require.Value(w.LimitRules(t.Context(), w.admin, w.org, names("fridge:a")[0])); *rules[0].Above != 50 {

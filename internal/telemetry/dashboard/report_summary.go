@@ -307,7 +307,7 @@ func (s *panelSummary) judge(devices []*deviceSummary, limits alarm.LimitSet) {
 		}
 		for _, d := range peers {
 			lowest, highest := d.extremes()
-			below, above := limits.Range(d.Source, d.channel.Channel)
+			below, above := limits.Range(d.Source, d.channel.Channel, d.own.Unit)
 			excess := max(d.converted(below)-lowest, highest-d.converted(above))
 			if excess > 0 {
 				d.concern, d.distance = beyondLimit, excess/overall.span

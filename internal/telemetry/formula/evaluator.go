@@ -212,7 +212,7 @@ func (e *Evaluator) evaluate() (Sample, *Gap) {
 	fits := true
 	switch v := converted(v, e.formula.toChannel).(type) {
 	case float64:
-		s.Number = withoutNoise(v)
+		s.Number = withoutNoise(v, e.formula.digits)
 	case json.Number:
 		s.Number, s.Residue, fits, _ = reading.ParseNumber(string(v)) // it has only digits
 	case bool:
@@ -233,13 +233,13 @@ func (e *Evaluator) evaluate() (Sample, *Gap) {
 	return s, nil
 }
 
-// withoutNoise rounds a fraction to 15 digits, so that 0.1 + 0.2 is not above a limit of 0.3.
-func withoutNoise(v float64) float64 {
+// withoutNoise rounds a fraction to some digits, so that 0.1 + 0.2 is not above a limit of 0.3.
+func withoutNoise(v float64, digits int) float64 {
 	if v == math.Trunc(v) {
 		return v + 0 // which turns -0 into 0
 	}
 	var space [32]byte
-	rounded, _ := strconv.ParseFloat(string(strconv.AppendFloat(space[:0], v, 'e', 14, 64)), 64) // it is a number
+	rounded, _ := strconv.ParseFloat(string(strconv.AppendFloat(space[:0], v, 'e', digits-1, 64)), 64) // it is a number
 	return rounded
 }
 

@@ -40,11 +40,13 @@ type Program struct {
 	failures map[string]int // the slots of the inputs, by their FailureChannel
 	formulas []*compiled    // each after those that it reads
 
-	differences map[string]bool // see typeUnits
+	meanings    reading.Meanings // that it is compiled from
+	differences map[string]bool  // see typeUnits
+	variants    variants
 }
 
-func newProgram() *Program {
-	return &Program{slots: map[string]int{}, failures: map[string]int{}, differences: map[string]bool{}}
+func newProgram(meanings reading.Meanings) *Program {
+	return &Program{slots: map[string]int{}, failures: map[string]int{}, meanings: meanings, differences: map[string]bool{}}
 }
 
 type compiled struct {
@@ -58,6 +60,7 @@ type compiled struct {
 	amounts     []int // the slots that a running total of several channels counts once each; see countOnce
 
 	units     map[string]string // see Program.Units
+	digits    int               // that a fraction in its result keeps
 	toChannel unit.Conversion   // of its result, from a pinned unit
 	analysis  jsonata.Analysis
 }
@@ -91,7 +94,7 @@ func Compile(meanings reading.Meanings) (*Program, error) {
 		return nil, errs.E(errs.Invalid, "a type may have %d formulas; remove one first", MaxFormulas)
 	}
 	slices.Sort(names)
-	p := newProgram()
+	p := newProgram(meanings)
 	for _, name := range names {
 		if err := p.addAfterInputs(meanings, []string{name}); err != nil {
 			return nil, err
@@ -108,7 +111,7 @@ func CompileOne(meanings reading.Meanings, channel string) (*Program, error) {
 	if m := meanings[channel]; m == nil || m.Formula == nil {
 		return nil, errs.E(errs.NotFound, "the channel %s has no formula; give it one first", reading.QuoteChannel(channel))
 	}
-	p := newProgram()
+	p := newProgram(meanings)
 	f, err := p.compile(meanings, channel)
 	p.formulas = []*compiled{f}
 	return p, err

@@ -65,7 +65,17 @@ func (p *Program) setUnits(f *compiled, meanings reading.Meanings) {
 			f.units[channel] = u
 		}
 	}
+	f.digits = exactDigits
+	if slices.ContainsFunc(f.inputs, func(in input) bool { return in.conversion.Changes() }) {
+		f.digits = convertedDigits
+	}
 }
+
+// A converted input has 14 digits, and a difference of two loses some more. So 70 °F - 60 °F would be 9.999999999999 °F by way of °C.
+const (
+	exactDigits     = 15
+	convertedDigits = 12
+)
 
 // between returns the conversion between two units. If they do not convert, it changes nothing.
 func between(from, to string, isDifference bool) unit.Conversion {

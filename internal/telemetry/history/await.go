@@ -36,7 +36,7 @@ func (s *Service) awaitRecorded(ctx context.Context, org auth.OrgID) bool {
 	r := found.(*recorder)
 	complete := r.await(ctx)
 	for _, d := range r.remote {
-		d.buffered.Store(true) // a worker answers before it reports its step
+		d.buffered.Store(true) // a worker of an earlier release answers before it reports its step
 	}
 	return r.flush() == nil && complete
 }

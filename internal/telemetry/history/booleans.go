@@ -91,3 +91,17 @@ func (d Display) withBooleanStates() Display {
 	}
 	return d
 }
+
+// withoutRepeatedBooleans leaves one mark for each channel of a type.
+func withoutRepeatedBooleans(units []namedUnit) []namedUnit {
+	seen := map[typeChannel]bool{}
+	return slices.DeleteFunc(units, func(u namedUnit) bool {
+		if u.Unit != booleanUnit {
+			return false
+		}
+		typ, _, _ := strings.Cut(u.Source, ":")
+		repeated := seen[typeChannel{typ, u.Channel}]
+		seen[typeChannel{typ, u.Channel}] = true
+		return repeated
+	})
+}

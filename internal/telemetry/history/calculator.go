@@ -150,7 +150,7 @@ func (c *calculator) selectEvents(ctx context.Context, in *intake, host calculat
 	progress := sync.OnceValues(func() (tsdb.Progress, error) { return host.progress(ctx) })
 	start := 0
 	for _, end := range b.eventEnds {
-		event := b.readings[start:end:end]
+		event, named := b.readings[start:end:end], b.named[start]
 		start = end
 		first := &event[0]
 		typ, _, _ := strings.Cut(first.Source, ":")
@@ -168,7 +168,7 @@ func (c *calculator) selectEvents(ctx context.Context, in *intake, host calculat
 			}
 		}
 		key, _ := storedName(in.lineages, first.Source)
-		c.events = append(c.events, calculatedEvent{event, p, key})
+		c.events = append(c.events, calculatedEvent{event, p.WithUnits(named), key})
 	}
 	return nil
 }

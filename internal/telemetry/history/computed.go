@@ -28,7 +28,7 @@ func awaitSettled(ctx context.Context, isDone func(context.Context) (bool, error
 			return err
 		}
 		if !sleep.For(ctx, LatePause/8) {
-			return errs.E(errs.Unavailable, "the history is behind, so the computed channels are not known yet; retry the message later")
+			return errs.E(errs.Unavailable, "the history is behind, so the computed channels are not known yet")
 		}
 	}
 }

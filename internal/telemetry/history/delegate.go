@@ -112,6 +112,7 @@ func (d *delegate) bind(mux *worklink.Mux) (fence func()) {
 	callMention.Handle(m, l.mention)
 	callInputs.Handle(m, r.readInputs)
 	callLabelled.Handle(m, r.readLabelled)
+	callUnits.Handle(m, r.readUnits)
 	callLate.Handle(m, func(ctx context.Context, all []latePeriod) (none, error) { return none{}, r.noteLate(ctx, all) })
 	callEnd.Handle(m, l.end)
 	callWanted.Handle(m, func(ctx context.Context, _ none) (bool, error) { return r.wanted(ctx) })
@@ -163,7 +164,6 @@ func (l *workerLink) begin(ctx context.Context, p Progress) (terms batchTerms, e
 	if meanings != l.meanings {
 		terms.Meanings, l.meanings = *meanings, meanings
 	}
-	terms.UnitDeletions = l.r.units.deletions.Load()
 	terms.RegistryVersion = l.r.registryVersion()
 	terms.Recall = l.registrar.Recall()
 	terms.Changed = l.lender.Changed()

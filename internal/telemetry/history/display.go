@@ -36,6 +36,8 @@ type Display struct {
 	Meaning *reading.Meaning `json:"meaning,omitempty"`
 	// Formula is nil unless the channel is computed. In a change, nil keeps the present one, and one without a text removes it.
 	Formula *reading.Formula `json:"formula,omitempty"`
+	// Unscaled is set by the history alone.
+	Unscaled *Unscaled `json:"unscaled,omitempty"`
 }
 
 // IsZero reports whether d sets nothing.

@@ -48,10 +48,16 @@ func (s *Service) SetTypeDisplays(ctx context.Context, a iam.Actor, org auth.Org
 func (s *Service) SetTypeDisplaysWithPast(
 	ctx context.Context, a iam.Actor, org auth.OrgID, typ string, displays map[string]Display, stated PastStatement,
 ) error {
-	past := stated.Past
 	if err := s.Access.May(ctx, a, org, rbac.TypeWrite, rbac.WholeOrg); err != nil {
 		return err
 	}
+	if stated.Past == PastUndo {
+		var err error
+		if displays, stated, err = s.resolveUndo(ctx, org, typ, displays, stated); err != nil {
+			return err
+		}
+	}
+	past := stated.Past
 	if past == PastConvert {
 		if err := s.mayManage(ctx, a, org); err != nil {
 			return err
@@ -85,6 +91,9 @@ func (s *Service) SetTypeDisplaysWithPast(
 		if before, after, err = writeDisplays(ctx, tx, org, typ, displays); err != nil {
 			return err
 		}
+		if err := pinNamedUnits(ctx, tx, org, typ, before, after); err != nil {
+			return err
+		}
 		if formulas, err = checkFormulas(before, after, channels, allowed); err != nil {
 			return err
 		}
@@ -92,11 +101,13 @@ func (s *Service) SetTypeDisplaysWithPast(
 		if text := meaningChanges(channels, before, after); text != "" {
 			detail["meanings"] = safetext.Ellipsis(text, 2000)
 		}
-		named, err := withNamedUnits(ctx, tx, org, typ, before, after, recorded)
-		if err != nil {
+		x := &Redefinition{Org: org, Type: typ, Actor: a, before: before, after: after, recorded: recorded, past: past, importing: resource.IsImporting(ctx)}
+		if err := x.followNamedUnits(ctx, tx); err != nil {
 			return err
 		}
-		x := &Redefinition{Org: org, Type: typ, Actor: a, before: named, after: after, recorded: recorded, past: past, importing: resource.IsImporting(ctx)}
+		if err := x.checkUnscaled(stated); err != nil {
+			return err
+		}
 		var pinned []string
 		if pinned, warnings, err = s.redefine(ctx, tx, x, allowed); err != nil {
 			return err
@@ -105,6 +116,9 @@ func (s *Service) SetTypeDisplaysWithPast(
 			detail["formula_units"] = safetext.Ellipsis(strings.Join(pinned, "; "), 2000)
 		}
 		if changes, err = noteUnitChanges(ctx, tx, x, stated); err != nil {
+			return err
+		}
+		if err := x.noteUnscaled(ctx, tx, changes); err != nil {
 			return err
 		}
 		if !stated.ChangedAt.IsZero() {
@@ -188,6 +202,7 @@ func writeDisplays(
 	for channel, d := range some {
 		d.Meaning = changedMeaning(before[channel].Meaning, d.Meaning)
 		d.Formula = changedFormula(before[channel].Formula, d.Formula, resource.IsApplying(ctx))
+		d.Unscaled = before[channel].Unscaled
 		if err := writeDisplay(ctx, tx, org, typ, channel, d); err != nil {
 			return nil, nil, err
 		}

@@ -74,7 +74,7 @@ func (s *Service) forget(org auth.OrgID, all []records.Tombstone) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	maps.DeleteFunc(r.units.byChannel, func(name tsdb.Name, _ string) bool { return erased[name.Source] })
+	maps.DeleteFunc(r.units.byChannel, func(name tsdb.Name, _ reading.ChannelUnit) bool { return erased[name.Source] })
 	r.units.changes = slices.DeleteFunc(r.units.changes, func(c UnitChange) bool { return erased[c.Source] })
 	maps.DeleteFunc(r.notices.open, func(key noticeKey, _ *notice) bool { return erased[key.source] })
 	r.notices.undecoded.erase(erased)

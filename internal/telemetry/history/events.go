@@ -20,8 +20,10 @@ const tooManyChannels = "New channels are not recorded: a device may have 2,000,
 // A batch is what the recorder stores in one commit.
 type batch struct {
 	readings  []tsdb.Reading
-	units     map[int]string // by the index of a reading
-	eventEnds []int          // where in readings each event ends
+	units     map[int]reading.ChannelUnit  // to be stored, by the index of a reading
+	lasting   map[int]bool                 // the readings whose Unit also applies to later ones
+	named     map[int]reading.ChannelUnits // those of an event's source, by where the event starts
+	eventEnds []int                        // where in readings each event ends
 	problems  []problem
 	queued    int    // how many events are from the queue
 	position  uint64 // the offset of the last of them that is new
@@ -37,7 +39,9 @@ type batch struct {
 }
 
 // batches lends the space for readings, so that an idle organisation holds none.
-var batches = sync.Pool{New: func() any { return &batch{units: map[int]string{}} }}
+var batches = sync.Pool{New: func() any {
+	return &batch{units: map[int]reading.ChannelUnit{}, lasting: map[int]bool{}, named: map[int]reading.ChannelUnits{}}
+}}
 
 // newBatch returns an empty batch that follows the event at position.
 func newBatch(position uint64) *batch {
@@ -50,7 +54,9 @@ func newBatch(position uint64) *batch {
 func (b *batch) release() {
 	clear(b.readings)
 	clear(b.units)
-	*b = batch{readings: b.readings[:0], eventEnds: b.eventEnds[:0], units: b.units, values: b.values}
+	clear(b.lasting)
+	clear(b.named)
+	*b = batch{readings: b.readings[:0], eventEnds: b.eventEnds[:0], units: b.units, lasting: b.lasting, named: b.named, values: b.values}
 	batches.Put(b)
 }
 
@@ -152,14 +158,16 @@ func (b *batch) add(source string, e *reading.Event, received int64) {
 	b.leaveOutDeleted(source, e)
 	for i := range e.Values {
 		v := &e.Values[i]
-		if unit := e.Units[v.Channel]; unit != "" {
-			b.units[len(b.readings)] = unit
-		} else if v.Boolean {
-			b.units[len(b.readings)] = booleanUnit
+		unit := e.UnitOf(v.Channel)
+		switch {
+		case unit != "" && e.HasLastingUnits():
+			b.lasting[len(b.readings)] = true
+		case unit == "" && v.Boolean:
+			b.units[len(b.readings)] = reading.ChannelUnit{Unit: booleanUnit}
 		}
 		b.readings = append(b.readings, tsdb.Reading{Name: tsdb.Name{Source: source, Channel: v.Channel},
 			Time: cmp.Or(v.Time, received), Nanos: v.Nanos, Arrival: v.Time == 0, Arrived: received,
-			Value: v.Number, Residue: v.Residue, Text: v.Text})
+			Value: v.Number, Residue: v.Residue, Text: v.Text, Unit: unit})
 	}
 	if len(e.Values) > 0 {
 		b.eventEnds = append(b.eventEnds, len(b.readings))

@@ -5,14 +5,15 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/selector"
-	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb/partitioned"
 )
@@ -92,25 +93,20 @@ func TestFleetHasOnlyWhatTheCallerMayRead(t *testing.T) {
 	}
 }
 
-func TestSavedUnitsOfABacklogAreNotComparedAgain(t *testing.T) {
+func TestRepeatedUnitsAreNotStoredAgain(t *testing.T) {
 	t.Parallel()
 	h := newRecording(t, false)
-	h.publish("hall", 1, "1")
-	h.finish()
+	h.publish("hall", 1, `"900 W"`)
+	h.acks.Wait()
+	h.AwaitUnits(t.Context(), recordedOrg)
 	r := h.recorders[recordedOrg]
-	r.lineages = r.local[0].lineages
-	pendingAfter := func(unit string) int {
-		for i := range unitsPerWrite + 1 {
-			r.noteUnit(tsdb.Name{Source: fmt.Sprint(i), Channel: "power"}, unit, 1)
-		}
-		return len(r.units.byChannel)
-	}
-	pendingAfter("kW")
-	r.writeUnits(store.ForOrg(t.Context(), string(recordedOrg)))
-	if r.units.failed {
-		t.Skip("the machine is too busy for one write")
-	}
-	if same, other := pendingAfter("kW"), pendingAfter("W"); same != 1 || other != unitsPerWrite+1 {
-		t.Errorf("%d repeated units wait, and %d changed ones", same, other)
+	r.mu.Lock()
+	r.units.next = time.Now().Add(time.Hour)
+	r.mu.Unlock()
+	h.publish("hall", 1, `"950 W"`)
+	h.publish("hall", 1, `"1.2 kW"`)
+	h.finish()
+	if got := h.values("hall"); len(r.units.byChannel) > 0 || !slices.Equal(got, []string{"900", "950", "1200"}) {
+		t.Errorf("the readings are %q, and %d units wait", got, len(r.units.byChannel))
 	}
 }

@@ -37,7 +37,11 @@ func (s *Service) newReplay(ctx context.Context, org auth.OrgID, source string, 
 	if err != nil {
 		return nil, err
 	}
-	x := &replay{s: s, org: org, source: source, program: p, from: from, to: to}
+	named, err := s.readUnits(ctx, org, []string{source})
+	if err != nil {
+		return nil, err
+	}
+	x := &replay{s: s, org: org, source: source, program: p.WithUnits(named.Of[source]), from: from, to: to}
 	x.device.Metadata = p.ReadMetadata(cmp.Or(facts[source], &devices.Facts{}).Metadata.JSON)
 	x.device.Latest = make([]formula.Sample, len(p.Channels))
 	x.channels = slices.Clone(p.Channels)

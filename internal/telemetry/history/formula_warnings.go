@@ -1,7 +1,6 @@
 package history
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -10,11 +9,8 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/safetext"
-	"github.com/keepmq/keepmq/internal/base/unit"
 	"github.com/keepmq/keepmq/internal/base/warning"
-	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
-	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/formula"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -71,33 +67,6 @@ func warnOfReaders(ctx context.Context, after map[string]Display, changed []stri
 		}
 		if slices.ContainsFunc(p.Channels[1:], func(input string) bool { return slices.Contains(changed, input) }) {
 			warnOfAmounts(ctx, after, []string{channel})
-		}
-	}
-}
-
-// warnOfNamedUnits warns about an input whose unit only its events name, and differs from that of another input.
-// A formula is compiled for a whole type, so it converts only the units that the type has.
-func (r *Reader) warnOfNamedUnits(ctx context.Context, sources []string, displays map[string]Display, channel string) {
-	meanings := meaningsOf(displays)
-	p, err := formula.CompileOne(meanings, channel)
-	if err != nil {
-		return
-	}
-	for _, source := range sources {
-		named, err := store.Read(iam.ForOrg(ctx, r.org), r.s.DB, func(tx *store.Tx) (map[string]string, error) { return readUnits(ctx, tx, r.org, source) })
-		if err != nil {
-			return // the change is made, and --try shows the same
-		}
-		for _, input := range p.Channels[1:] {
-			own := named[input]
-			differs := func(other string) bool {
-				theirs := cmp.Or(formula.UnitOf(meanings, other), named[other])
-				return unit.Converts(own, theirs) && !unit.Same(own, theirs)
-			}
-			if formula.UnitOf(meanings, input) == "" && slices.ContainsFunc(p.Channels[1:], differs) {
-				warning.From(ctx).Add(fmt.Sprintf("only events say that %s is in %s; state that with keepmq type channel --unit, and the formula converts it",
-					reading.QuoteChannel(input), own))
-			}
 		}
 	}
 }

@@ -68,6 +68,22 @@ func checkFormulas(before, after map[string]Display, channels []string, allowed 
 	return changed, nil
 }
 
+// checkKeptFormulas refuses new units that put the conversions of an unchanged formula in doubt.
+func checkKeptFormulas(before, after map[string]Display) error {
+	was, is := meaningsOf(before), meaningsOf(after)
+	for _, channel := range slices.Sorted(maps.Keys(after)) {
+		earlier, noEarlier := formula.CompileOne(was, channel)
+		later, noLater := formula.CompileOne(is, channel)
+		if noEarlier != nil || noLater != nil || earlier.CheckUnits() != nil {
+			continue
+		}
+		if err := later.CheckUnits(); err != nil {
+			return errs.E(errs.Conflict, "with that unit, first change the %s", errs.Message(err))
+		}
+	}
+	return nil
+}
+
 // checkTakeOver refuses a first formula for a channel that has readings from events, unless the owner has agreed.
 // Imported readings do not count, because a running total may go on from them.
 func (s *Service) checkTakeOver(ctx context.Context, org auth.OrgID, typ string, displays map[string]Display, stated PastStatement) error {
@@ -84,7 +100,7 @@ func (s *Service) checkTakeOver(ctx context.Context, org auth.OrgID, typ string,
 		if f := displays[channel].Formula; f == nil || f.Text == "" || before[channel].Formula != nil {
 			continue
 		}
-		s.awaitRecorded(ctx, org)
+		s.AwaitUnits(ctx, org) // also for pinNamedUnits
 		err := s.Store.Latest(ctx, org, channel, func(some []tsdb.Latest) error {
 			if slices.ContainsFunc(some, isSent) {
 				return errFound
@@ -162,7 +178,6 @@ func (s *Service) warnOfFormulas(ctx context.Context, a iam.Actor, org auth.OrgI
 		quoted := reading.QuoteChannel(channel)
 		if after[channel].Formula != nil {
 			sample.warnOfNames(ctx, after, channel)
-			reader.warnOfNamedUnits(ctx, records.JoinNames(first.Devices), after, channel)
 		} else if p, _ := formula.Compile(meaningsOf(after)); p != nil && slices.Contains(p.Channels, channel) {
 			warn("another formula reads " + quoted + ", which is no longer computed")
 		}
@@ -251,10 +266,10 @@ type FormulaRow struct {
 	lasting bool // the next readings will probably have the same gap
 }
 
-// TryFormula computes a formula on a device's latest readings, and stores nothing.
+// TryFormula computes a formula on a device's latest readings, and stores nothing. Of the draft, it uses the formula and the unit.
 // A formula can read any data of the device, so this needs the right to read the device and its events.
 func (s *Service) TryFormula(
-	ctx context.Context, a iam.Actor, org auth.OrgID, typ, channel string, f reading.Formula, device string,
+	ctx context.Context, a iam.Actor, org auth.OrgID, typ, channel string, draft Display, device string,
 ) (x FormulaTrial, err error) {
 	reader, err := s.Reader(ctx, a, org)
 	if err != nil {
@@ -272,10 +287,20 @@ func (s *Service) TryFormula(
 		return x, err
 	}
 	d := displays[channel]
-	d.Formula = cmp.Or(changedFormula(d.Formula, &f, false), &f)
+	d.Unit = cmp.Or(draft.Unit, d.Unit)
+	d.Formula = cmp.Or(changedFormula(d.Formula, draft.Formula, false), draft.Formula)
 	displays[channel] = d
 	if err := d.Check(); err != nil {
 		return x, err
+	}
+	if len(d.Formula.Units) == 0 { // as pinNamedUnits will do
+		units, err := store.Read(iam.ForOrg(ctx, org), s.DB, func(tx *store.Tx) (map[string]string, error) {
+			return namedInputUnits(ctx, tx, org, typ, displays, channel)
+		})
+		if err != nil {
+			return x, err
+		}
+		d.Formula.Units = units
 	}
 	if _, err := checkFormulas(nil, displays, []string{channel}, rbac.Of(rbac.DeviceRead)); err != nil {
 		return x, err
@@ -290,7 +315,6 @@ func (s *Service) TryFormula(
 	}
 	sample.whose = "the device does not have"
 	sample.warnOfNames(ctx, displays, channel)
-	reader.warnOfNamedUnits(ctx, []string{x.Device}, displays, channel)
 	warnOfAmounts(ctx, displays, []string{channel})
 	x.Inputs = slices.Clone(p.Channels[1:])
 	for _, path := range p.Metadata {

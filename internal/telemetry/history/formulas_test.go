@@ -230,7 +230,7 @@ func TestBackfillInWindows(t *testing.T) {
 	if got := h.define("sum", "pulsse"); !strings.Contains(got, `did you mean "pulses"?`) {
 		t.Errorf("the warning is %q", got)
 	}
-	trial, err := h.TryFormula(ctx, h.root, recordedOrg, "meter", "sum", reading.Formula{Text: "pulses * 2"}, "a")
+	trial, err := h.TryFormula(ctx, h.root, recordedOrg, "meter", "sum", Display{Formula: &reading.Formula{Text: "pulses * 2"}}, "a")
 	if err != nil || len(trial.Rows) != trialRows || trial.Rows[0].Value != "2" {
 		t.Errorf("%+v, %v", trial, err)
 	}

@@ -169,6 +169,7 @@ func (s *Service) ImportUnits(ctx context.Context, a iam.Actor, org auth.OrgID, 
 		}
 	}
 	ctx = iam.ForOrg(ctx, org)
+	defer s.historyChanged(org)
 	return s.DB.Update(ctx, func(tx *store.Tx) error {
 		displays := map[string]map[string]Display{} // by type
 		for _, u := range all {
@@ -196,5 +197,5 @@ func (r *Reader) storeMovedUnit(ctx context.Context, tx *store.Tx, u MovedUnit, 
 			return err // the unit is that of the type
 		}
 	}
-	return store.Exec(ctx, tx, upsertUnit, r.org, u.Device, u.Channel, u.Unit)
+	return store.Exec(ctx, tx, upsertUnit, r.org, u.Device, u.Channel, u.Unit, "", false)
 }

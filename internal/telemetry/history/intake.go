@@ -56,6 +56,7 @@ type intake struct {
 	findings findings
 	clocks   reading.Clocks
 	origins  *origins
+	units    *unitCache
 	lineages *devices.Lineages    // as of the current event
 	meanings reading.TypeMeanings // likewise
 	topics   []topic.Filter       // of what is recorded by topic
@@ -71,6 +72,7 @@ type intakeHost interface {
 	wanted(context.Context) (bool, error)
 	position(context.Context) (uint64, error)
 	resetPosition(context.Context) error
+	readUnits(_ context.Context, sources []string) (sourceUnits, error)
 	// fill passes events to intake.add until the batch is full, and keeps the lineages and meanings current.
 	fill(context.Context, *batch, *consumer.Batch) error
 	// endStep receives the findings, and the readings that the step has stored. It reports whether everything has been passed on.
@@ -99,7 +101,7 @@ type findings struct {
 
 type namedUnit struct {
 	tsdb.Name
-	Unit string
+	reading.ChannelUnit
 	Time int64 `cbor:",omitempty"` // of its reading; 0 from a worker of an earlier release
 }
 
@@ -122,7 +124,7 @@ func newIntake(host intakeHost, e engine.Engine, at place, set Settings, linger 
 	in := &intake{
 		host: host, org: at.Org, engine: partition.View(e, at.Layout, at.Partition), partitions: at.Layout.Partitions(),
 		log: log, waiters: make(chan chan struct{}, maxWaiters), began: time.Now().UnixMilli(),
-		settings: set, topics: parseFilters(set.topicFilters()), origins: new(origins),
+		settings: set, topics: parseFilters(set.topicFilters()), origins: new(origins), units: new(unitCache),
 	}
 	cfg := consumer.Config{
 		Engine: in.engine, ReadSize: 32, BufferBytes: maxVolatile, Ordered: true, AtMostOnce: !set.Enabled,
@@ -283,13 +285,13 @@ func (in *intake) step(ctx context.Context) (more bool, err error) {
 	if err == nil {
 		in.reported = false
 	}
-	if err == nil && !more {
-		in.releaseWaiters(waiters)
-	}
 	if errors.Is(err, engine.ErrLayout) {
 		in.host.layoutChanged()
 	}
 	in.host.endStep(ctx, stored, last)
+	if err == nil && !more {
+		in.releaseWaiters(waiters) // after the recorder has got the units
+	}
 	if in.rest > 0 {
 		sleep.For(ctx, in.rest)
 		in.rest = 0
@@ -307,11 +309,15 @@ func (in *intake) record(ctx context.Context, events *consumer.Batch, last bool)
 	if err := in.host.fill(ctx, b, events); err != nil {
 		return nil, err
 	}
+	if err := in.convertUnits(ctx, b); err != nil {
+		return nil, err
+	}
 	commit := in.commit
 	if !last && in.buffers(ctx, b) {
 		commit = in.commitLater
 	}
 	if err := commit(ctx, b, events); err != nil {
+		in.units.forget() // it may have units that were not passed on
 		return nil, err
 	}
 	return b, nil
@@ -399,13 +405,14 @@ func (in *intake) commit(ctx context.Context, b *batch, events *consumer.Batch) 
 	in.stored = b.position
 	in.recordedBatch(b.readings)
 	in.findings.addOutcomes(b, outcomes)
+	in.forgetUnstoredUnits(b, outcomes)
 	return nil
 }
 
 // addOutcomes adds the units of a stored batch, and the problems of its readings.
 func (f *findings) addOutcomes(b *batch, outcomes []tsdb.Outcome) {
 	for i, outcome := range outcomes {
-		if unit := b.units[i]; unit != "" && outcome.Kept() {
+		if unit, named := b.units[i]; named && outcome.Kept() {
 			f.units = append(f.units, namedUnit{b.readings[i].Name, unit, b.readings[i].Time})
 		}
 		if outcome == tsdb.Stored {

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"strings"
 	"sync/atomic"
-	"unicode/utf8"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/unit"
@@ -99,13 +98,8 @@ func (d Display) forRecording() *reading.Meaning {
 // unitBeforeScale returns the unit that a channel's scale and offset convert to its own, as 0.001 does W to kW, or "".
 func unitBeforeScale(d Display) string {
 	scaling, _ := rescaling(Display{}, d)
-	_, prefix := utf8.DecodeRuneInString(d.Unit)
-	candidates := []string{"°C", "°F", "L", "m³"}
-	for _, other := range []string{"", "m", "k", "M"} {
-		candidates = append(candidates, other+d.Unit, other+d.Unit[prefix:])
-	}
-	for _, sent := range candidates {
-		if unit.Converts(sent, d.Unit) && fits(scaling, conversionBetween(sent, d.Unit)) {
+	for _, sent := range unit.Related(d.Unit) {
+		if fits(scaling, conversionBetween(sent, d.Unit)) {
 			return sent
 		}
 	}

@@ -3,9 +3,11 @@ package history
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/keepmq/keepmq/internal/iam"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -71,7 +73,7 @@ func (r *recorder) readLabelled(ctx context.Context, after string) (page []label
 	}
 	size := 0
 	for _, name := range names {
-		if _, label, _ := reading.CutLabel(name.Channel); name.Channel <= after || !reading.IsOriginLabel(label) {
+		if name.Channel <= after || !hasOriginLabel(name.Channel) {
 			continue
 		}
 		c := labelledChannel{Channel: name.Channel}
@@ -92,4 +94,50 @@ func (r *recorder) readLabelled(ctx context.Context, after string) (page []label
 		}
 	}
 	return page, nil
+}
+
+// Recorded returns the labels and units that the history has given a source, for a route. It checks no permission.
+func (s *Service) Recorded(ctx context.Context, org auth.OrgID, q reading.RecordedQuery) (answer reading.RecordedAnswer, _ error) {
+	ctx = iam.ForOrg(ctx, org)
+	answer.Behind = q.Settle && !s.awaitRecorded(ctx, org)
+	named, err := s.readUnits(ctx, org, []string{q.Source})
+	if err != nil {
+		return answer, err
+	}
+	answer.Units = named.Of[q.Source]
+	if q.Settle && named.None {
+		all, err := s.Store.ChannelNames(ctx, org)
+		if err != nil {
+			return answer, err
+		}
+		if answer.None = !slices.ContainsFunc(all, func(c tsdb.ChannelName) bool { return hasOriginLabel(c.Channel) }); answer.None {
+			return answer, nil
+		}
+	}
+	names, err := s.Store.Names(ctx, org, q.Source)
+	if err != nil {
+		return answer, err
+	}
+	for _, name := range names {
+		if !hasOriginLabel(name.Channel) {
+			continue
+		}
+		_, err := s.Store.Read(ctx, org, name, func(v tsdb.View) error {
+			last, _, err := v.Last()
+			if last.Text != reading.Continued {
+				answer.Labelled = append(answer.Labelled, name.Channel)
+			}
+			return err
+		})
+		if err != nil {
+			return answer, err
+		}
+	}
+	slices.Sort(answer.Labelled)
+	return answer, nil
+}
+
+func hasOriginLabel(channel string) bool {
+	_, label, _ := reading.CutLabel(channel)
+	return reading.IsOriginLabel(label)
 }

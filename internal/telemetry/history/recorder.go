@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/cluster/worklink"
-	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/engine"
@@ -48,7 +47,6 @@ type recorder struct {
 	notices  notices
 	units    pendingUnits
 	booleans map[typeChannel]time.Time // when each is due to be stored again
-	lineages *devices.Lineages         // set with the first unit
 }
 
 // startRecorder returns once the sessions are subscribed or, if nothing needs them, gone. With several
@@ -68,11 +66,11 @@ func (s *Service) startRecorder(ctx context.Context, org auth.OrgID, set Setting
 	if r.delegates(set) {
 		return r, r.startRemote(ctx)
 	}
-	shared := new(origins)
+	sharedOrigins, sharedUnits := new(origins), new(unitCache)
 	for p := range r.layout.Partitions() {
 		host := &localHost{recorder: r, queue: p}
 		host.in = newIntake(host, s.Engine, place{org, r.layout, p}, set, gatherFor, s.Log)
-		host.in.origins = shared
+		host.in.origins, host.in.units = sharedOrigins, sharedUnits
 		r.local = append(r.local, host.in)
 		r.slots = append(r.slots, worklink.NewSlot(worklink.Config{Local: host}))
 	}
@@ -220,11 +218,8 @@ func (r *recorder) absorb(ctx context.Context, f findings, last bool) (told bool
 	defer r.mu.Unlock()
 	lasting := context.WithoutCancel(ctx)
 	f.units = r.takeBooleans(lasting, f.units)
-	if r.lineages == nil && len(f.units) > 0 {
-		r.lineages, _ = r.s.Devices.Lineages(lasting, r.org) // also after an error, it is the cache that intakes keep current
-	}
 	for _, u := range f.units {
-		r.noteUnit(u.Name, u.Unit, cmp.Or(u.Time, time.Now().UnixMilli()))
+		r.noteUnit(u.Name, u.ChannelUnit, cmp.Or(u.Time, time.Now().UnixMilli()))
 	}
 	r.saveUnits(lasting)
 	now := time.Now()

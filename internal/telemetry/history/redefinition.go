@@ -39,11 +39,13 @@ type Redefinition struct {
 	Actor iam.Actor
 
 	before, after map[string]Display
-	recorded      []string // the channels that have readings
-	past          Past
-	importing     bool // the displays of an export arrive in several requests
-	objections    []finding
-	notes         []finding
+	recorded      map[string]recordedChannel // the channels that have readings
+	// selfConverting has the channels whose new readings will be in the new unit without a new scale, so the past follows unasked.
+	selfConverting map[string]bool
+	past           Past
+	importing      bool // the displays of an export arrive in several requests
+	objections     []finding
+	notes          []finding
 }
 
 // A finding is a message about some dependents. Its format has one verb, for their names.
@@ -98,7 +100,7 @@ func (x *Redefinition) Step(channel string) UnitStep {
 	if before.Formula == nil && unit.Converts(c.Unit, c.NextUnit) {
 		step.fitting = fittingFlags(cmp.Or(before.Meaning, &reading.Meaning{}), c.Conversion)
 	}
-	isFirstUnit := before.Unit == "" && !slices.Contains(x.recorded, channel) // no number has been compared with it yet
+	isFirstUnit := before.Unit == "" && x.recorded[channel].sources == 0 // no number has been compared with it yet
 	switch {
 	case SameUnit(c.Unit, c.NextUnit):
 	case x.past == PastSame, x.importing, !step.rescaled && (c.Unit == "" || c.NextUnit == ""):
@@ -124,14 +126,25 @@ func fittingFlags(m *reading.Meaning, c tsdb.Conversion) string {
 	return flags
 }
 
-// changeOf is changeOfType, and also knows that a computed channel converts its values if the unit of its formula's result is known.
+// changeOf is changeOfType, and also knows which channels convert their new values themselves: those whose devices
+// name their units, and computed ones if the unit of the formula's result is known.
 func (x *Redefinition) changeOf(channel string) (UnitChange, bool) {
 	c, changes := changeOfType(x.Type, channel, displayOf(x.before, channel), displayOf(x.after, channel))
-	if changes && x.keepsFormula(channel) && unit.Converts(c.Unit, c.NextUnit) {
+	if !changes || !unit.Converts(c.Unit, c.NextUnit) {
+		return c, changes
+	}
+	if x.selfConverting[channel] {
+		c.Conversion, c.converting = conversionBetween(c.Unit, c.NextUnit), true
+		return c, !c.isOfScale()
+	}
+	if x.keepsFormula(channel) {
 		p, err := formula.CompileOne(meaningsOf(x.before), channel)
 		c.converting = err == nil && unit.Converts(p.Units()[channel], c.Unit)
+		if isDifference(x.before, channel) {
+			c.Conversion.Offset = 0
+		}
 	}
-	return c, changes
+	return c, true
 }
 
 // keepsFormula reports whether a channel is computed by the same text and with the same stated units as before.
@@ -266,13 +279,20 @@ func (s *Service) redefine(ctx context.Context, tx *store.Tx, x *Redefinition, a
 	if refusals := x.texts(ctx, x.objections, allowed); len(refusals) > 0 {
 		return nil, nil, errs.E(errs.Conflict, "%s", strings.Join(refusals, ". "))
 	}
+	after := maps.Clone(x.after)
 	for _, channel := range slices.Sorted(maps.Keys(units)) {
 		d := x.after[channel]
 		d.Formula = &reading.Formula{Text: d.Formula.Text, MaxAge: d.Formula.MaxAge, Units: units[channel]}
 		if err := writeDisplay(ctx, tx, x.Org, x.Type, channel, d); err != nil {
 			return nil, nil, err
 		}
+		after[channel] = d
 		pinned = append(pinned, channel+": "+cmp.Or(formula.DescribeUnits(units[channel]), "those of its channels"))
+	}
+	if !x.importing {
+		if err := checkKeptFormulas(x.before, after); err != nil {
+			return nil, nil, err
+		}
 	}
 	return pinned, x.texts(ctx, x.notes, allowed), nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/formula"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
@@ -20,13 +21,15 @@ import (
 type TypeUnits struct {
 	Stated map[string]string // by type
 	InName string            // applies to the other types, and to topics
+	// Differences has the types on which the channel is a computed difference of temperatures, which converts without an offset.
+	Differences map[string]bool
 
 	org auth.OrgID
 }
 
 // ReadTypeUnits returns the units of a channel. It checks no permission.
 func ReadTypeUnits(ctx context.Context, tx *store.Tx, org auth.OrgID, channel string) (TypeUnits, error) {
-	u := TypeUnits{Stated: map[string]string{}, InName: unit.InName(channel), org: org}
+	u := TypeUnits{Stated: map[string]string{}, Differences: map[string]bool{}, InName: unit.InName(channel), org: org}
 	type row struct{ typ, channel, display string }
 	const q = `SELECT type, channel, display FROM channel_display WHERE org = $1 AND channel IN ($2, $3)`
 	fields := func(r *row) []any { return []any{&r.typ, &r.channel, &r.display} }
@@ -48,6 +51,13 @@ func ReadTypeUnits(ctx context.Context, tx *store.Tx, org auth.OrgID, channel st
 	for typ, displays := range byType {
 		if stated := displayOf(displays, channel).Unit; stated != "" {
 			u.Stated[typ] = stated
+		}
+		if d := displays[channel]; d.Formula != nil && unit.IsTemperature(d.Unit) {
+			all, err := readDisplays(ctx, tx, org, typ)
+			if err != nil {
+				return u, err
+			}
+			u.Differences[typ] = isDifference(all, channel)
 		}
 	}
 	return u, nil
@@ -86,26 +96,8 @@ func hasDevices(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, group st
 	return len(first.Devices) > 0, err
 }
 
-// withNamedUnits returns the displays from before a change, in which a channel that now gets its first unit has the one
-// that its devices or their preset have named. So a first unit that differs from theirs is a change of unit.
-func withNamedUnits(
-	ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, before, after map[string]Display, recorded []string,
-) (map[string]Display, error) {
-	named := maps.Clone(before)
-	for _, channel := range recorded {
-		d := displayOf(before, channel)
-		if d.Unit != "" || displayOf(after, channel).Unit == "" {
-			continue
-		}
-		const q = `SELECT DISTINCT unit FROM channel_unit WHERE org = $1 AND source >= $2 AND source < $3 AND channel = $4 LIMIT 2`
-		units, err := store.Column[string](ctx, tx, q, org, typ+":", typ+";", channel)
-		if err != nil {
-			return nil, fmt.Errorf("read the units that devices name: %w", err)
-		}
-		if len(units) == 1 && unit.Converts(units[0], displayOf(after, channel).Unit) {
-			d.Unit = units[0]
-			named[channel] = d
-		}
-	}
-	return named, nil
+// isDifference reports whether a channel is computed as a difference of temperatures.
+func isDifference(displays map[string]Display, channel string) bool {
+	p, err := formula.CompileOne(meaningsOf(displays), channel)
+	return err == nil && p.IsDifference()
 }

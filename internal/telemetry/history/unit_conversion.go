@@ -35,6 +35,7 @@ type PastStatement struct {
 const (
 	PastUnstated Past = ""
 	PastConvert  Past = "convert" // they are to be converted to today's unit
+	PastUndo     Past = "undo"    // the last PastConvert was a mistake; see unit_undo.go
 	PastSame     Past = "same"    // they were in today's unit all along
 )
 
@@ -45,7 +46,7 @@ const conversionSlice = 2 * time.Second
 // the past. It returns the changes that the channels have afterwards.
 func noteUnitChanges(ctx context.Context, tx *store.Tx, x *Redefinition, stated PastStatement) (left UnitChanges, err error) {
 	org, past := x.Org, stated.Past
-	for _, channel := range x.recorded {
+	for _, channel := range slices.Sorted(maps.Keys(x.recorded)) {
 		all, err := readUnitChanges(ctx, tx, org, `channel = $2`, channel)
 		if err != nil {
 			return nil, err
@@ -151,11 +152,17 @@ func (all UnitChanges) describe(past Past) string {
 	return strings.Join(slices.Compact(texts), "; ")
 }
 
+// A recordedChannel says what the devices of a type have in one channel.
+type recordedChannel struct {
+	sources int
+	newest  int64 // the time of the last reading
+}
+
 // channelsWithOtherUnit returns the channels that have readings on devices of a type, and that a statement or a new unit or scale in the displays affects.
 // Other changes of a type do not depend on the history being reachable.
 func (s *Service) channelsWithOtherUnit(
 	ctx context.Context, org auth.OrgID, typ string, displays map[string]Display, stated PastStatement,
-) (recorded []string, err error) {
+) (recorded map[string]recordedChannel, err error) {
 	ctx = iam.ForOrg(ctx, org)
 	before, err := store.Read(ctx, s.DB, func(tx *store.Tx) (map[string]Display, error) { return readDisplays(ctx, tx, org, typ) })
 	if err != nil {
@@ -170,11 +177,12 @@ func (s *Service) channelsWithOtherUnit(
 	if len(displays) == 0 {
 		return nil, nil
 	}
-	s.awaitRecorded(ctx, org) // so that earlier events are recorded in the earlier unit
+	s.AwaitUnits(ctx, org) // and so that earlier events are recorded in the earlier unit
 	names, err := s.Store.ChannelNames(ctx, org)
 	if err != nil {
 		return nil, err
 	}
+	recorded = map[string]recordedChannel{}
 	for _, name := range names {
 		_, named := displays[name.Channel]
 		_, common := displays[reading.WithoutBrackets(name.Channel)]
@@ -182,14 +190,15 @@ func (s *Service) channelsWithOtherUnit(
 			continue
 		}
 		err := s.Store.Latest(ctx, org, name.Channel, func(some []tsdb.Latest) error {
-			if slices.ContainsFunc(some, func(l tsdb.Latest) bool { return UnitChange{Type: typ}.Covers(l.Source) }) {
-				return errFound
+			for _, l := range some {
+				if (UnitChange{Type: typ}).Covers(l.Source) {
+					c := recorded[name.Channel]
+					recorded[name.Channel] = recordedChannel{c.sources + 1, max(c.newest, l.Last.Time)}
+				}
 			}
 			return nil
 		})
-		if errors.Is(err, errFound) {
-			recorded = append(recorded, name.Channel)
-		} else if err != nil {
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -4,13 +4,11 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"hash/maphash"
+	"maps"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
-	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
@@ -29,72 +27,32 @@ const (
 	backlogPause = 4
 	// maxPendingUnits is how many units may wait before the recording waits for them.
 	maxPendingUnits = 200_000
-	maxSavedUnits   = 7_000_000 // about 150 MB
 )
 
 // pendingUnits are the units that events have named and the database may lack. Those
-// that a crash loses come again, because agents repeat them.
+// that a crash loses come again, because devices repeat them.
 type pendingUnits struct {
-	byChannel map[tsdb.Name]string
+	byChannel map[tsdb.Name]reading.ChannelUnit
 	since     map[tsdb.Name]int64 // the time of the first reading with each of those
 	changes   []UnitChange        // among them, which are stored with the next write
 	next      time.Time           // no write before this
 	failed    bool                // the last write
-
-	// saved has hashes of the channels and units that were written during a backlog. Without it, a large
-	// fleet would repeat its units faster than they can be compared with the database.
-	saved     map[uint64]uint64
-	savedAt   uint64        // the value of deletions for which saved is true
-	deletions atomic.Uint64 // how often the database has lost units
-}
-
-var unitSeed = maphash.MakeSeed()
-
-// savedKey returns the key of a channel in saved. A later device with the same id has another.
-func savedKey(lineages *devices.Lineages, name tsdb.Name) uint64 {
-	name.Source, _ = storedName(lineages, name.Source)
-	return maphash.Comparable(unitSeed, name)
-}
-
-// isSaved reports whether the database is known to have a unit. If not, it forgets the channel.
-func (r *recorder) isSaved(name tsdb.Name, unit string) bool {
-	if n := r.units.deletions.Load(); n != r.units.savedAt {
-		r.units.saved, r.units.savedAt = nil, n
-	}
-	if len(r.units.saved) == 0 {
-		return false
-	}
-	key := savedKey(r.lineages, name)
-	if r.units.saved[key] == maphash.String(unitSeed, unit) {
-		return true
-	}
-	delete(r.units.saved, key)
-	return false
-}
-
-func (r *recorder) noteSaved(name tsdb.Name, unit string) {
-	if r.units.saved == nil {
-		r.units.saved = map[uint64]uint64{}
-	}
-	if len(r.units.saved) < maxSavedUnits {
-		r.units.saved[savedKey(r.lineages, name)] = maphash.String(unitSeed, unit)
-	}
 }
 
 // noteUnit remembers the unit of a channel that exists, as of a reading at some time.
-func (r *recorder) noteUnit(name tsdb.Name, unit string, at int64) {
-	before := r.units.byChannel[name]
-	if before == unit || r.isSaved(name, unit) {
-		return
-	}
+func (r *recorder) noteUnit(name tsdb.Name, named reading.ChannelUnit, at int64) {
+	before := r.units.byChannel[name].Unit
 	if len(r.units.byChannel) == 0 {
-		r.units.byChannel, r.units.since = map[tsdb.Name]string{}, map[tsdb.Name]int64{}
+		r.units.byChannel, r.units.since = map[tsdb.Name]reading.ChannelUnit{}, map[tsdb.Name]int64{}
 		time.AfterFunc(time.Until(r.units.next), r.wake)
 	}
-	if r.reportOtherUnit(name, before, unit) && len(r.units.changes) < unitsPerWrite {
-		r.units.changes = append(r.units.changes, changeOfSource(name, before, unit, at))
+	if r.reportOtherUnit(name, before, named.Unit) && len(r.units.changes) < unitsPerWrite {
+		r.units.changes = append(r.units.changes, changeOfSource(name, before, named.Unit, at))
 	}
-	r.units.byChannel[name], r.units.since[name] = unit, at
+	if before != named.Unit {
+		r.units.since[name] = at
+	}
+	r.units.byChannel[name] = named
 }
 
 // isOtherUnit reports whether readings in one unit have been followed by some in another.
@@ -107,8 +65,8 @@ func (r *recorder) reportOtherUnit(name tsdb.Name, before, after string) bool {
 	if !isOtherUnit(before, after) {
 		return false
 	}
-	text := fmt.Sprintf("The unit of %s has changed from %q to %q. Its earlier readings are not converted, and are marked so. "+
-		"For a device, keepmq type channel with --past converts them.", reading.QuoteChannel(name.Channel), before, after)
+	text := fmt.Sprintf("The unit of %s has changed from %q to %q. Its earlier readings are not converted, and are marked so.",
+		reading.QuoteChannel(name.Channel), before, after)
 	r.notices.add(problem{name.Source, "unit changed", reading.Problem{Text: text}}, time.Now())
 	return true
 }
@@ -120,7 +78,7 @@ func (r *recorder) storeUnitChanges(ctx context.Context, tx *store.Tx, replaced 
 		known[tsdb.Name{Source: c.Source, Channel: c.Channel}] = true
 	}
 	for name, before := range replaced {
-		if after := r.units.byChannel[name]; isOtherUnit(before, after) && !known[name] {
+		if after := r.units.byChannel[name].Unit; isOtherUnit(before, after) && !known[name] {
 			all = append(all, changeOfSource(name, before, after, r.units.since[name]))
 		}
 	}
@@ -143,8 +101,30 @@ func (r *recorder) saveUnits(ctx context.Context) {
 	}
 }
 
-const upsertUnit = `INSERT INTO channel_unit (org, source, channel, unit) VALUES ($1, $2, $3, $4)
-	ON CONFLICT (org, source, channel) DO UPDATE SET unit = $4`
+// storePendingUnits writes an organisation's pending units now, for a caller that is about to read them from the database.
+func (s *Service) storePendingUnits(ctx context.Context, org auth.OrgID) {
+	found, running := s.running.Load(org)
+	if !running {
+		return
+	}
+	r := found.(*recorder)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for len(r.units.byChannel) > 0 {
+		if r.writeUnits(life(org)); r.units.failed || ctx.Err() != nil {
+			return
+		}
+	}
+}
+
+// AwaitUnits waits until the units of the events so far are in the database, or a few seconds at most.
+func (s *Service) AwaitUnits(ctx context.Context, org auth.OrgID) {
+	s.awaitRecorded(ctx, org)
+	s.storePendingUnits(ctx, org)
+}
+
+const upsertUnit = `INSERT INTO channel_unit (org, source, channel, unit, sent, lasting) VALUES ($1, $2, $3, $4, $5, $6)
+	ON CONFLICT (org, source, channel) DO UPDATE SET unit = $4, sent = $5, lasting = $6`
 
 // writeUnits makes one write, and sets the time of the next.
 func (r *recorder) writeUnits(ctx context.Context) {
@@ -166,12 +146,10 @@ func (r *recorder) writeUnits(ctx context.Context) {
 			if err != nil {
 				return err
 			}
-			if before == r.units.byChannel[name] {
-				continue
-			}
 			tx.Announce(store.Change{Org: string(r.org), Kind: store.DeviceData, Name: name.Source})
 			replaced[name] = before
-			if _, err := tx.ExecContext(limited, upsertUnit, r.org, name.Source, name.Channel, r.units.byChannel[name]); err != nil {
+			named := r.units.byChannel[name]
+			if err := store.Exec(limited, tx, upsertUnit, r.org, name.Source, name.Channel, named.Unit, named.Sent, named.Lasting); err != nil {
 				return err
 			}
 		}
@@ -189,10 +167,7 @@ func (r *recorder) writeUnits(ctx context.Context) {
 		r.units.changes = nil
 	}
 	for _, name := range some {
-		r.reportOtherUnit(name, replaced[name], r.units.byChannel[name])
-		if backlog {
-			r.noteSaved(name, r.units.byChannel[name])
-		}
+		r.reportOtherUnit(name, replaced[name], r.units.byChannel[name].Unit)
 		delete(r.units.byChannel, name)
 		delete(r.units.since, name)
 	}
@@ -231,8 +206,13 @@ func readUnits(ctx context.Context, tx *store.Tx, org auth.OrgID, source string)
 
 // deleteUnits forgets the unit of a channel or, if its name is empty, those of a source.
 func (s *Service) deleteUnits(ctx context.Context, org auth.OrgID, name tsdb.Name) error {
-	if r, running := s.running.Load(org); running {
-		defer r.(*recorder).units.deletions.Add(1)
+	if found, running := s.running.Load(org); running {
+		r := found.(*recorder)
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		maps.DeleteFunc(r.units.byChannel, func(own tsdb.Name, _ reading.ChannelUnit) bool {
+			return own == name || own.Source == name.Source && name.Channel == ""
+		})
 	}
 	return s.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
 		const query = `DELETE FROM channel_unit WHERE org = $1 AND source = $2 AND (channel = $3 OR $3 = '')`

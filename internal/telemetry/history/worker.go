@@ -2,7 +2,6 @@ package history
 
 import (
 	"context"
-	"hash/maphash"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -46,9 +45,8 @@ type worker struct {
 	borrower   Borrower
 	calculator calculator
 	terms      batchTerms
-	report     stepReport        // of the current step
-	units      map[uint64]uint64 // hashes of the channels and units that control has got
-	untold     bool              // control has missed a report of lost readings
+	report     stepReport // of the current step
+	untold     bool       // control has missed a report of lost readings
 }
 
 // Handle implements worklink.Worker.
@@ -80,7 +78,7 @@ func (w *worker) Start(ctx context.Context, control worklink.Peer) (lost <-chan 
 	w.writer, w.borrower = w.all.Writers.For(a.Grant), w.all.Borrow(w.conn)
 	w.in = newIntake(w, w.all.Engine, a.Place, set, workerGathersFor, w.all.Log)
 	w.in.relay = mapper.NewRelay(a.Place.Org, set.Table)
-	w.in.lineages, w.units = new(devices.Lineages), map[uint64]uint64{}
+	w.in.lineages = new(devices.Lineages)
 	w.all.host.Supersede(control, sessionOf(a.Place.Org).In(a.Place.Partition))
 	if err := w.in.reclaim(ctx); err != nil {
 		return nil, err
@@ -198,6 +196,10 @@ func (w *worker) readInputs(ctx context.Context, requests []inputRequest) ([]dev
 	return callInputs.Call(ctx, w.conn, requests)
 }
 
+func (w *worker) readUnits(ctx context.Context, sources []string) (sourceUnits, error) {
+	return callUnits.Call(ctx, w.conn, sources)
+}
+
 func (w *worker) readLabelled(ctx context.Context, after string) ([]labelledChannel, error) {
 	return callLabelled.Call(ctx, w.conn, after)
 }
@@ -235,9 +237,6 @@ func (w *worker) fill(ctx context.Context, b *batch, events *consumer.Batch) err
 	w.in.lineages.Apply(terms.Lineages)
 	if terms.Meanings != nil {
 		w.in.meanings = terms.Meanings
-	}
-	if terms.UnitDeletions != w.terms.UnitDeletions {
-		clear(w.units)
 	}
 	w.writing.Lock()
 	w.terms = terms
@@ -316,7 +315,7 @@ func (w *worker) endStep(_ context.Context, stored []tsdb.Reading, last bool) (t
 	w.report, w.in.findings = stepReport{}, findings{}
 	due := w.due.Swap(false)
 	report.Problems = mergeProblems(found.problems)
-	report.Units = slices.DeleteFunc(found.units, w.repeatsUnit)
+	report.Units = withoutRepeatedBooleans(found.units)
 	if !due && !last && !report.Failed && report.Digest == nil && len(report.Problems)+len(report.Units) == 0 {
 		return true
 	}
@@ -343,16 +342,6 @@ func (w *worker) settle(stored []tsdb.Reading, changed, advance bool) error {
 		return err
 	}
 	return noticeProgress.Send(w.conn, progress)
-}
-
-// repeatsUnit reports whether control has got a unit already, and notes that it has now.
-func (w *worker) repeatsUnit(u namedUnit) bool {
-	key, unit := savedKey(w.in.lineages, u.Name), maphash.String(unitSeed, u.Unit)
-	before, known := w.units[key]
-	if known || len(w.units) < maxSavedUnits/8 {
-		w.units[key] = unit
-	}
-	return before == unit
 }
 
 // mergeProblems adds up those with the same source and kind.

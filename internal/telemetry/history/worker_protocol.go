@@ -31,6 +31,7 @@ const (
 	callMention    rpc.Method[[]mapper.Mention, []mapper.Verdict] = "recorder.mention"
 	callInputs     rpc.Method[[]inputRequest, []deviceInputs]     = "recorder.inputs"
 	callLabelled   rpc.Method[string, []labelledChannel]          = "recorder.labelled"
+	callUnits      rpc.Method[[]string, sourceUnits]              = "recorder.units"
 	callLate       rpc.Method[[]latePeriod, none]                 = "recorder.late"
 	callGap        rpc.Method[consumer.Gap, none]                 = "recorder.gap"
 	noticeProgress rpc.Notice[Progress]                           = "recorder.progress"
@@ -76,7 +77,6 @@ type batchTerms struct {
 	Lineages        devices.LineageUpdate
 	Meanings        reading.TypeMeanings // nil: they are unchanged
 	Recall          mapper.Recall
-	UnitDeletions   uint64
 	RegistryVersion uint64     `cbor:",omitempty"`
 	Changed         bool       // of the Lender
 	Room            bufferRoom `cbor:",omitzero"` // zero: control is of an earlier release, and would not flush

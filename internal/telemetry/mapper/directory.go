@@ -53,8 +53,6 @@ type device struct {
 	saidOffline bool
 	topics      []string // at most maxObservedTopics
 
-	sentUnits   map[string]string
-	sentUnitsAt int64
 }
 
 // A change holds the data that a batch has to write for a device.

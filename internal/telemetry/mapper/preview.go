@@ -68,7 +68,7 @@ func (s *Service) Preview(ctx context.Context, a iam.Actor, org auth.OrgID, typ 
 		return Preview{}, err
 	}
 	defer release()
-	viewer := Viewer{newRouter(org, table, nil), directory{s: s, org: org, table: table}}
+	viewer := Viewer{newRouter(org, table, nil), directory{s: s, org: org, table: table}, announcedUnits{}}
 	p := &previewer{typ: typ, Viewer: viewer, rows: map[[2]string]PreviewRow{}}
 	p.router.meanings, err = s.Meanings(ctx, org)
 	if err != nil {

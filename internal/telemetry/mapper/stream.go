@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
@@ -23,8 +22,6 @@ const (
 	maxObservations = 20_000
 	// maxObservedTopics is how many of a device's topics are remembered as known to presence.
 	maxObservedTopics = 16
-	// repeatUnitsAfter is the time after which a channel's unit is given to the history again.
-	repeatUnitsAfter = time.Minute
 )
 
 // An Event holds readings of a device that exists once the batch is committed.
@@ -51,7 +48,7 @@ type Stream struct {
 	router *router          // nil until the first batch
 
 	directory directory
-	units     map[deviceKey]map[string]string // that decoders have announced, by channel
+	units     announcedUnits // that decoders have announced, by channel
 
 	// Of the current batch.
 	events       []Event
@@ -65,7 +62,7 @@ func (s *Service) Stream(org auth.OrgID, table *mapping.Table) *Stream {
 	st := &Stream{
 		s: s, org: org, table: table, adopt: map[string]int64{},
 		directory: directory{s: s, org: org, table: table},
-		units:     map[deviceKey]map[string]string{}, problems: map[[2]string]Problem{},
+		units:     announcedUnits{}, problems: map[[2]string]Problem{},
 	}
 	for _, typ := range table.Mapped() {
 		st.adopt[typ] = s.takeAdoption(org, typ)
@@ -220,7 +217,7 @@ func (st *Stream) apply(ctx context.Context, m *engine.Message, typ string, u *p
 		}
 		return nil
 	}
-	st.rememberUnits(key, u.Units)
+	st.units.add(key, u.Units, &st.router.room)
 	registers := st.table.First(key.typ) == typ && u.Presence != payload.Offline && !deleted && (!replayed || st.adopts(key.typ, m))
 	d, refused, err := st.directory.find(ctx, key, newDevice{m.From, u}, registers)
 	if err != nil {
@@ -256,7 +253,7 @@ func (st *Stream) apply(ctx context.Context, m *engine.Message, typ string, u *p
 		st.observe(d, m, u.Presence == payload.Offline, replayed)
 	}
 	if !replayed && (len(u.Event.Values) > 0 || len(u.Event.Problems) > 0 || len(u.Event.Failed) > 0) {
-		st.addUnits(d, &u.Event, m.Received)
+		u.Event.Announce(st.units[d.key])
 		st.events = append(st.events, Event{Source: d.principal.ID, Event: u.Event})
 	}
 	return nil

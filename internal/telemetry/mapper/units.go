@@ -2,24 +2,28 @@ package mapper
 
 import (
 	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/telemetry/payload"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
-// maxUnitChannels bounds the units that a Stream remembers of one device.
+// maxUnitChannels bounds the units that are remembered of one device.
 const maxUnitChannels = 2000
 
-// rememberUnits keeps the units that a decoder announces for a device, which may not exist yet.
-func (st *Stream) rememberUnits(key deviceKey, units map[string]string) {
+// announcedUnits has the units that decoders have announced, by device and channel. A device may not exist yet.
+type announcedUnits map[deviceKey]map[string]string
+
+// add remembers some units of a device, unless it is a new one and there are as many as room allows.
+func (all announcedUnits) add(key deviceKey, units map[string]string, room *payload.Room) {
 	if len(units) == 0 {
 		return
 	}
-	known := st.units[key]
+	known := all[key]
 	if known == nil {
-		if len(st.units) >= st.router.room.Devices() || len(key.name) > reading.MaxName {
+		if len(all) >= room.Devices() || len(key.name) > reading.MaxName {
 			return
 		}
 		known = map[string]string{}
-		st.units[key] = known
+		all[key] = known
 	}
 	for channel, unit := range units {
 		fits := len(channel) <= reading.MaxName && len(unit) <= reading.MaxUnit
@@ -27,31 +31,4 @@ func (st *Stream) rememberUnits(key deviceKey, units map[string]string) {
 			known[channel] = safetext.Mask(unit)
 		}
 	}
-}
-
-// addUnits gives an event the announced units of its channels. Each unit costs the history a
-// write, so one that has not changed is repeated only now and then.
-func (st *Stream) addUnits(d *device, e *reading.Event, now int64) {
-	announced := st.units[d.key]
-	if len(announced) == 0 && (len(e.Units) == 0 || e.IsSeparable()) { // a separable event's channels may yet be renamed
-		return
-	}
-	if d.sentUnits == nil || now-d.sentUnitsAt > repeatUnitsAfter.Milliseconds() {
-		d.sentUnits, d.sentUnitsAt = map[string]string{}, now
-	}
-	var changed map[string]string
-	for _, v := range e.Values {
-		unit := e.Units[v.Channel]
-		if unit == "" {
-			unit = announced[v.Channel]
-		}
-		if unit == "" || d.sentUnits[v.Channel] == unit {
-			continue
-		}
-		if changed == nil {
-			changed = map[string]string{}
-		}
-		changed[v.Channel], d.sentUnits[v.Channel] = unit, unit
-	}
-	e.Units = changed
 }

@@ -16,6 +16,7 @@ import (
 type Viewer struct {
 	router    *router
 	directory directory
+	units     announcedUnits
 }
 
 // lookupTimeout bounds a Viewer's search for the type of a device.
@@ -28,13 +29,13 @@ func (s *Service) Viewer(ctx context.Context, org auth.OrgID, table *mapping.Tab
 	if err != nil {
 		return nil, err
 	}
-	v := &Viewer{newRouter(org, table, states), dir}
+	v := &Viewer{newRouter(org, table, states), dir, announcedUnits{}}
 	v.router.meanings, err = s.Meanings(ctx, org)
 	if err != nil {
 		return nil, err
 	}
 	for _, filter := range table.MetadataFilters() {
-		if err := s.eachRetained(ctx, org, filter, func(m *engine.Message) { v.router.route(m, true) }); err != nil {
+		if err := s.eachRetained(ctx, org, filter, func(m *engine.Message) { v.noteUnits(v.router.route(m, true)) }); err != nil {
 			return nil, err
 		}
 	}
@@ -62,11 +63,25 @@ func (v *Viewer) route(m *engine.Message, replayed bool) (mapping.Match, *payloa
 	return match, result
 }
 
+// noteUnits remembers the units that a message announces.
+func (v *Viewer) noteUnits(match mapping.Match, result *payload.Result) {
+	for _, u := range result.Updates {
+		v.units.add(v.keyOf(cmp.Or(u.Type, match.Type), u.Device), u.Units, &v.router.room)
+	}
+}
+
+// keyOf returns the same key for all types that share a device's topics.
+func (v *Viewer) keyOf(typ, device string) deviceKey {
+	return deviceKey{v.router.table.First(typ), device}
+}
+
 // Read returns the readings in a message, and reports whether it belongs to a type.
 func (v *Viewer) Read(m *engine.Message) (events []Event, mapped bool) {
 	match, result := v.route(m, false)
+	v.noteUnits(match, result)
 	for _, u := range result.Updates {
 		typ := cmp.Or(u.Type, match.Type)
+		u.Event.Announce(v.units[v.keyOf(typ, u.Device)])
 		id, valid := v.router.table.Of(match.Type).DeviceID(u.Device)
 		if valid && len(u.Event.Values) > 0 && v.router.table.First(typ) == match.Type {
 			events = append(events, Event{Source: typ + ":" + id, Event: u.Event})

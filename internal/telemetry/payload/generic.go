@@ -51,15 +51,15 @@ func (d *generic) event(m *Message) reading.Event {
 	}
 	e := d.clocks.Parse(m.Match.Device, message)
 	if d.mapping.Preset == "" {
-		e.From(d.origin(m.Match))
+		e.From(OriginOf(d.mapping, m.Match))
 	}
 	return e
 }
 
-// origin returns what a topic says apart from the device and the channel. A template's last level names its event if there are several.
-func (d *generic) origin(match mapping.Match) reading.Origin {
+// OriginOf returns what a topic says apart from the device and the channel. A template's last level names its event if there are several.
+func OriginOf(m *mapping.Mapping, match mapping.Match) reading.Origin {
 	origin := reading.Origin{Event: match.Name, Topic: match.Levels}
-	if len(d.mapping.Events) > 1 {
+	if len(m.Events) > 1 {
 		match.Channel = ""
 		origin.Event = match.EventName()
 	}

@@ -100,6 +100,9 @@ type Event struct {
 	decoder   Decoder
 	arrived   time.Time
 
+	announced    map[string]string // see Announce
+	lastingUnits bool
+
 	origin     Origin
 	separable  bool
 	namedLists []namedList // without their names

@@ -127,7 +127,7 @@ func TestListBesideOtherStatements(t *testing.T) {
 func TestUnitsInAList(t *testing.T) {
 	const payload = `[{"tag":"c","v":21,"u":"°C"},{"tag":"c","v":70,"u":"°F","battery":9}]`
 	meanings := Meanings{".": {List: List{Name: "tag", Value: "v", Unit: "u"}}}
-	if got := describe(parseWith(meanings, payload)); got != "c=21 c=70 c.battery=9 !unit changed:0" {
+	if got := describe(parseWith(meanings, payload)); got != "c=21 c=21.111111111111 c.battery=9" {
 		t.Errorf("without a stated unit: %s", got)
 	}
 	meanings["c"] = &Meaning{SentUnit: "°C"}

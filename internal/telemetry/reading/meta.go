@@ -72,6 +72,7 @@ func (e *Event) takeMeta(fields map[string]any) (Meta, bool) {
 
 // addWithMeta adds the fields of an event. prefix is empty, or ends in a dot.
 func (e *Event) addWithMeta(prefix string, fields map[string]any, at time.Time, meta Meta) {
+	e.lastingUnits = len(meta.Units) > 0
 	for _, name := range meta.Texts {
 		if text, ok := fields[name].(string); ok && text == "" {
 			fields[name] = verbatim(EmptyText)
@@ -99,9 +100,14 @@ func (e *Event) setUnit(values []Value, unit string) {
 		e.Units = map[string]string{}
 	}
 	unit = safetext.Mask(unit)
-	for _, v := range values {
-		if before := e.Units[v.Channel]; before != "" && before != unit {
-			e.problem("unit changed", 0, "One event has %s in both %q and %q. The readings are not converted.", QuoteChannel(v.Channel), before, unit)
+	for i := range values {
+		v := &values[i]
+		before := e.Units[v.Channel]
+		if before != "" && e.toFirstUnit(v, unit) {
+			continue
+		}
+		if before != "" {
+			e.problem("unit changed", 0, "One event has %s in both %q and %q, which do not convert.", QuoteChannel(v.Channel), before, unit)
 		}
 		e.Units[v.Channel] = unit
 	}

@@ -181,12 +181,15 @@ func (o *Origins) Separate(source string, e *Event, received int64) {
 		return
 	}
 	s.begin()
-	id, byID := o.ids.sensorID(s.source, label, s.idField(), ids, e.Values)
+	id, first, byID := o.ids.sensorID(s.source, label, s.idField(), ids, e.Values)
 	if label != "" {
 		s.rename(claim{label: label}, "")
 	}
+	if first != "" {
+		s.reserve(claim{byID: true, label: first})
+	}
 	if byID {
-		s.rename(claim{byID: true, label: string(appendLabel(nil, id.Channel, id.String()))}, id.Channel)
+		s.rename(claim{byID: true, label: idLabel(id, e.Values)}, id.Channel)
 	}
 	s.end()
 }
@@ -274,6 +277,16 @@ func (s *separation) insert(c claim) {
 	c.channel = strings.Clone(c.channel) // it may be part of a topic
 	i, _ := slices.BinarySearchFunc(s.known, c, compareClaims)
 	s.known = slices.Insert(s.known, i, c)
+}
+
+// reserve gives the plain names of the event's channels to an origin that has used them before it had any claims.
+func (s *separation) reserve(origin claim) {
+	for _, v := range s.event.Values {
+		origin.channel = v.Channel
+		if _, found := slices.BinarySearchFunc(s.known, origin, compareClaims); !found && !isIDField(v.Channel) {
+			s.admit(origin)
+		}
+	}
 }
 
 // rename gives the event's channels the names that they have for one origin. It skips the field of an id, which shows who has sent.

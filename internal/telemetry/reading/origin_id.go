@@ -5,7 +5,9 @@ import (
 	"slices"
 )
 
-// A field such as id may name one of several sensors, as in rtl_433, or number the messages. Only a sensor's id comes back after another.
+// A field such as id may name one of several sensors, or number the messages. A second id is taken for another sensor if the field's name
+// says so, as mac does, if the event is from rtl_433, or if the first id has come with different values. Otherwise that is clear only once
+// an id comes back after another.
 
 // maxIDLogs bounds the sources whose changing ids are followed at one time.
 const maxIDLogs = 100_000
@@ -39,10 +41,58 @@ func idsIn(values []Value) (ids []Value) {
 	return ids
 }
 
+func valueOf(values []Value, field string) (Value, bool) {
+	i := slices.IndexFunc(values, func(v Value) bool { return v.Channel == field })
+	if i < 0 {
+		return Value{}, false
+	}
+	return values[i], true
+}
+
+// isFromRadio reports whether an event has the fields of rtl_433.
+func isFromRadio(values []Value) bool {
+	_, hasModel := valueOf(values, "model")
+	return hasModel && slices.ContainsFunc(values, func(v Value) bool {
+		return v.Channel == "channel" || v.Channel == "battery_ok" || v.Channel == "mic"
+	})
+}
+
+// radioChannel returns the channel of a sensor of rtl_433, which tells it from others with the same id.
+func radioChannel(values []Value) (Value, bool) {
+	channel, found := valueOf(values, "channel")
+	if !found || !isFromRadio(values) {
+		return Value{}, false
+	}
+	return channel, true
+}
+
+// idLabel returns the label for the sensor with an id.
+func idLabel(id Value, values []Value) string {
+	label := appendLabel(nil, id.Channel, id.String())
+	if channel, found := radioChannel(values); found {
+		label = appendLabel(label, channel.Channel, channel.String())
+	}
+	return string(label)
+}
+
+func contentOf(values []Value) (hash uint32) {
+	for _, v := range values {
+		hash += uint32(hashOf(v))
+	}
+	return hash
+}
+
 // idLogs follows the ids of sources. Its keys are hashes of a source, an origin and a field.
 type idLogs struct {
-	last     map[uint64]uint32 // the hash of the last id; 0 once the field has turned out to number messages
+	last     map[uint64]lastID
 	changing map[uint64]*idLog
+}
+
+type lastID struct {
+	hash     uint32 // 0 once the field has turned out to number messages
+	content  uint32 // a hash of the first message
+	isSensor bool
+	first    string // the label of the first id, until another comes
 }
 
 // An idLog has the different ids so far.
@@ -59,42 +109,68 @@ type seenID struct {
 }
 
 // sensorID returns the id that tells an event's sensor from others, if one does. field is the one that has done so before, or "".
-func (l *idLogs) sensorID(source uint64, label, field string, ids, values []Value) (_ Value, found bool) {
+// If the event is the first from a second sensor, first is the label of the sensor that has had the plain names so far.
+func (l *idLogs) sensorID(source uint64, label, field string, ids, values []Value) (_ Value, first string, found bool) {
 	type subject struct {
 		source       uint64
 		label, field string
 	}
 	for _, id := range ids {
-		if id.Channel == field || field == "" && l.hasComeBack(hashOf(subject{source, label, id.Channel}), id, values) {
-			return id, true
+		if id.Channel == field {
+			return id, "", true
+		}
+		if field != "" {
+			continue
+		}
+		if first, found := l.note(hashOf(subject{source, label, id.Channel}), id, values); found {
+			return id, first, true
 		}
 	}
-	return Value{}, false
+	return Value{}, "", false
 }
 
-// hasComeBack notes an id, and reports whether it was there before another.
-func (l *idLogs) hasComeBack(key uint64, id Value, values []Value) bool {
+// note notes an id, and reports whether it now tells sensors apart. first is as in sensorID.
+func (l *idLogs) note(key uint64, id Value, values []Value) (first string, found bool) {
 	if l.last == nil {
-		l.last, l.changing = map[uint64]uint32{}, map[uint64]*idLog{}
+		l.last, l.changing = map[uint64]lastID{}, map[uint64]*idLog{}
 	}
 	now := idHash(id.Number, id.Residue, id.Text)
-	last, known := l.last[key]
-	if known && (last == now || last == 0) || !known && len(l.last) >= maxSources {
-		return false
+	if channel, found := radioChannel(values); found {
+		now = idHash(channel.Number, 0, channel.Text)*31 + now | 1
 	}
-	l.last[key] = now
+	last, known := l.last[key]
+	switch {
+	case !known && len(l.last) < maxSources:
+		isSensor := id.Channel != "id" && id.Channel != "ID" || isFromRadio(values)
+		l.last[key] = lastID{now, contentOf(values), isSensor, idLabel(id, values)}
+		return "", false
+	case !known, last.hash == 0:
+		return "", false
+	case last.hash == now:
+		if !last.isSensor && last.first != "" && contentOf(values) != last.content {
+			last.isSensor = true
+			l.last[key] = last
+		}
+		return "", false
+	case last.isSensor:
+		delete(l.last, key)
+		return last.first, true
+	}
+	l.last[key] = lastID{hash: now}
+	return "", l.hasComeBack(key, last.hash, now, id, values)
+}
+
+// hasComeBack reports whether an id that differs from the last was there before.
+func (l *idLogs) hasComeBack(key uint64, last, now uint32, id Value, values []Value) bool {
 	log := l.changing[key]
-	if !known || log == nil && len(l.changing) >= maxIDLogs {
+	if log == nil && len(l.changing) >= maxIDLogs {
 		return false
 	}
 	if log == nil {
 		log = &idLog{seen: []seenID{{id: last}}, highest: id.Number - 1, counting: last == idHash(id.Number-1, 0, "")}
 		l.changing[key] = log
 	}
-	var content uint32
-	for _, v := range values {
-		content += uint32(hashOf(v))
-	}
+	content := contentOf(values)
 	i := slices.IndexFunc(log.seen, func(s seenID) bool { return s.id == now })
 	switch {
 	case i >= 0 && log.counting && !log.seen[i].resent && (i == 0 || log.seen[i].content == content):
@@ -104,7 +180,7 @@ func (l *idLogs) hasComeBack(key uint64, id Value, values []Value) bool {
 		return true
 	case len(log.seen) == maxOrigins:
 		delete(l.changing, key)
-		l.last[key] = 0
+		l.last[key] = lastID{}
 	default:
 		log.seen = append(log.seen, seenID{id: now, content: content})
 		log.highest, log.counting = id.Number, log.counting && id.Number == log.highest+1

@@ -47,6 +47,9 @@ type Reading struct {
 	Text    string
 	Arrived int64 // when its event arrived, in Unix milliseconds; 0 if it is imported
 
+	// Unit is the one that its source has named for the channel, if any. It is for alarms, and is not stored with the reading.
+	Unit string `cbor:"-"`
+
 	// Resent is its event's offset in the caller's queue, if that event may have been appended before; else 0.
 	Resent uint64 `cbor:",omitempty"`
 }

@@ -172,6 +172,7 @@ type FormulaDraft struct {
 	Channel string `json:"channel" minLength:"1" maxLength:"200"`
 	Formula string `json:"formula" minLength:"1"`
 	MaxAge  string `json:"max_age,omitempty" doc:"As in the channel."`
+	Unit    string `json:"unit,omitempty" doc:"Of the result. Default: that of the channel."`
 	Device  string `json:"device" minLength:"1" maxLength:"200" doc:"One of the type, as ID or TYPE:ID."`
 }
 
@@ -180,7 +181,8 @@ func (s *server) previewFormula(ctx context.Context, actor iam.Actor, in *struct
 	Body FormulaDraft
 }) (*body[history.FormulaTrial], error) {
 	b := in.Body
-	trial, err := s.History.TryFormula(ctx, actor, in.org(), in.Type, b.Channel, reading.Formula{Text: b.Formula, MaxAge: b.MaxAge}, b.Device)
+	draft := history.Display{Unit: b.Unit, Formula: &reading.Formula{Text: b.Formula, MaxAge: b.MaxAge}}
+	trial, err := s.History.TryFormula(ctx, actor, in.org(), in.Type, b.Channel, draft, b.Device)
 	return reply(trial, err, same)
 }
 

@@ -165,14 +165,15 @@ func pastInput(r *http.Request) input {
 		{"", "Convert if the scale fits the new unit"},
 		{string(history.PastConvert), "Convert earlier readings and limits (--past convert)"},
 		{string(history.PastSame), "Keep all numbers: only the label was wrong (--past same)"},
+		{string(history.PastUndo), "Undo the last conversion: the devices never changed (--past undo)"},
 	}}
 }
 
 // postedPast reads the field of pastInput.
 func postedPast(r *http.Request) (history.Past, error) {
 	past := history.Past(r.PostFormValue("past"))
-	if past != history.PastUnstated && past != history.PastConvert && past != history.PastSame {
-		return "", errs.E(errs.Invalid, "past must be convert or same")
+	if !slices.Contains([]history.Past{history.PastUnstated, history.PastConvert, history.PastSame, history.PastUndo}, past) {
+		return "", errs.E(errs.Invalid, "past must be convert, same or undo")
 	}
 	return past, nil
 }

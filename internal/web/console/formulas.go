@@ -121,7 +121,8 @@ func (s *server) changeFormula(w http.ResponseWriter, r *http.Request, actor iam
 	switch r.PostFormValue("do") {
 	case "try":
 		var trial history.FormulaTrial
-		trial, err = s.History.TryFormula(ctx, actor, f.Org.ID, typ, channel, postedFormula(r), posted(r, "device"))
+		draft := history.Display{Unit: posted(r, "unit"), Formula: new(postedFormula(r))}
+		trial, err = s.History.TryFormula(ctx, actor, f.Org.ID, typ, channel, draft, posted(r, "device"))
 		p.Trial = &trial
 	case "past":
 		outcome = "" // the job shows its state

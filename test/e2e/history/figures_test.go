@@ -55,8 +55,8 @@ func TestAFirstUnitFollowsTheNamedOne(t *testing.T) {
 		return err == nil && strings.Contains(string(out), "412 W")
 	})
 	d.Keepmq("Overload", "alarm", "rule", "create", "Overload", "--type", "sensor", "--channel", "power", "--above", "2000")
-	d.Keepmq("from W to kW.*Overload", "type", "channel", "sensor", "power", "--unit", "kW")
-	d.Keepmq("kW", "type", "channel", "sensor", "power", "--unit", "kW", "--scale", "0.001")
+	d.Keepmq("were converted", "type", "channel", "sensor", "power", "--unit", "kW")
+	d.Keepmq("^CHANNEL", "type", "channel", "sensor", "power", "--scale", "0.001") // which changes nothing for such devices
 	d.Keepmq("above 2 kW", "alarm", "rule", "list")
 	d.Send(`{"power": "1.5 kW"}`, `{"end": 1}`)
 	d.Recorded("sensor-1", "end", 1)

@@ -10,7 +10,9 @@ import (
 
 	keepmq "github.com/keepmq/keepmq/client"
 
+	"github.com/keepmq/keepmq/internal/base/require"
 	"github.com/keepmq/keepmq/internal/mqtt"
+	"github.com/keepmq/keepmq/test/framework/fixture"
 	"github.com/keepmq/keepmq/test/framework/routedb"
 )
 
@@ -53,4 +55,78 @@ func TestComputedChannelsReachTheDatabase(t *testing.T) {
 	send(20, `"p1": 1, "p2": 7`)
 	send(30, `"p1": 2, "p2": 7`)
 	await("total=3", "total=7", "total=8", "total=9", "used=1", "used=3")
+}
+
+// sendTo publishes an event of a meter.
+func (d *routeFixture) sendTo(topic, payload string) {
+	d.T.Helper()
+	c, _ := d.Raw(d.Someone("publisher"), mqtt.V5, true, 0)
+	defer c.Close()
+	c.Write(&mqtt.Publish{PacketID: 8, QoS: 1, Topic: []byte(topic), Payload: []byte(payload)})
+	if p := c.Acknowledgement(); p == nil || p.Code != mqtt.Success {
+		d.T.Fatalf("got %+v", p)
+	}
+}
+
+// awaitNumbers waits until a route has written exactly some numbers, in any order, to the table with its name.
+func (d *routeFixture) awaitNumbers(route string, want ...string) {
+	d.T.Helper()
+	d.Await("the route has made its table", func() bool {
+		var r keepmq.Route
+		d.API.Call(http.MethodGet, "/orgs/"+d.Org+"/routes/"+route, nil, &r)
+		return r.Status.Delivered > 0
+	})
+	var rows []string
+	require.Poll(fixture.Timeout, func() bool {
+		rows = d.db.Column("channel || '=' || value", route+" WHERE value IS NOT NULL")
+		return len(rows) >= len(want)
+	})
+	slices.Sort(rows)
+	if slices.Sort(want); !slices.Equal(rows, want) {
+		d.T.Fatalf("the table %s has %q, want %q", route, rows, want)
+	}
+}
+
+func (d *routeFixture) createReadingsRoute(name, flags string) {
+	d.T.Helper()
+	destination := " --to " + d.db.URL() + " --username " + routedb.User + " --authority " + d.db.CAFile
+	d.Typed("route create "+name+" --layout readings --table "+name+destination+" "+flags, "Created")
+}
+
+// A route has the history's labels and units, also if it sees only the second sensor.
+func TestRoutesGetTheReadingsOfTheHistory(t *testing.T) {
+	t.Parallel()
+	d := newRouteFixture(t, filepath.Join(t.TempDir(), "data"))
+	d.Typed("type create meter --events site/+/{device}", "")
+	d.Typed("type channel meter half --formula power/2 --unit kW", "")
+	d.createReadingsRoute("both", "--from site/#")
+	d.createReadingsRoute("yard", "--from site/yard/#")
+	d.sendTo("site/hall/a", `{"power": "900 W"}`)
+	d.sendTo("site/yard/a", `{"power": "2 kW"}`)
+	d.sendTo("site/hall/a", `{"power": "1.2 kW"}`)
+	d.sendTo("site/yard/a", `{"power": "500 W"}`)
+	d.sendTo("site/hall/b", `{"mac": "aa", "celsius": 21}`)
+	d.sendTo("site/hall/b", `{"mac": "bb", "celsius": -18}`)
+	d.awaitNumbers("yard", "power[topic=yard]=2", "power[topic=yard]=0.5")
+	d.awaitNumbers("both", "power=900", "half=0.45", "power[topic=yard]=2", "power=1200", "half=0.6", "power[topic=yard]=0.5",
+		"celsius=21", "celsius[mac=bb]=-18")
+}
+
+// A route for one customer must not show in a running total what the customer before has used.
+func TestALimitedRouteRestartsARunningTotal(t *testing.T) {
+	t.Parallel()
+	d := &routeFixture{db: routedb.Start(t), Installation: fixture.NewFleet(t, allowRoutes(t)...)}
+	d.Env = []string{"KEEPMQ_ROUTE_PASSWORD=" + routedb.Password}
+	d.Typed("type channel sensor used --formula ($previous(used)??0)+n", "")
+	d.Typed("group create former", "")
+	d.Typed("group create next", "")
+	d.Typed("group add former sensor:sensor-1", "")
+	d.createReadingsRoute("owner", "--from iot-2/type/+/id/+/evt/+/fmt/+")
+	d.createReadingsRoute("tenant", "--from iot-2/type/+/id/+/evt/+/fmt/+ --group next")
+	d.Send(`{"n": 100}`)
+	d.awaitNumbers("owner", "n=100", "used=100")
+	d.Typed("device handover sensor:sensor-1 --to next --keep-credentials --yes", "")
+	d.Send(`{"n": 5}`)
+	d.awaitNumbers("owner", "n=100", "used=100", "n=5", "used=105")
+	d.awaitNumbers("tenant", "n=5", "used=5")
 }

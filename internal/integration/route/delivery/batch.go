@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/integration/route/destination"
 )
 
@@ -35,8 +36,8 @@ func (w *worker) covered(in *Input) bool {
 	return in.queued && in.seen && w.committed.Epoch == w.epoch && in.Offset <= w.committed.Offset
 }
 
-// build passes inputs through stage until the batch is full.
-func (w *worker) build(stage Stage, inputs []Input) *batch {
+// build passes inputs through stage until the batch is full. It fails if one of them has to wait.
+func (w *worker) build(stage Stage, inputs []Input) (*batch, error) {
 	room := min(len(inputs), w.batchLimit())
 	b := &batch{
 		messages: make([]destination.Message, 0, room),
@@ -67,10 +68,13 @@ func (w *worker) build(stage Stage, inputs []Input) *batch {
 			continue
 		}
 		outcome := stage(in)
+		if outcome.Verdict == Wait {
+			return nil, errs.E(errs.Unavailable, "%s", outcome.Reason)
+		}
 		outcome.Message.Partition = w.partition
 		b.add(i, outcome)
 	}
-	return b
+	return b, nil
 }
 
 func (b *batch) add(input int, o Outcome) {
@@ -87,6 +91,7 @@ func (b *batch) add(input int, o Outcome) {
 		if o.ReplacedTime {
 			b.counts.ReplacedTimes++
 		}
+	case Wait: // build has given up
 	case Filter:
 		b.counts.Filtered++
 	case Expire:

@@ -210,7 +210,10 @@ func (in *Input) size() int {
 func (w *worker) resend(ctx context.Context, stage Stage) error {
 	b := w.doubt
 	if b == nil || b.upto != w.committed {
-		b = w.build(stage, w.commits.resend)
+		var err error
+		if b, err = w.build(stage, w.commits.resend); err != nil {
+			return err
+		}
 		if err := w.write(ctx, b); err != nil {
 			w.setStuck(b, 0)
 			return err

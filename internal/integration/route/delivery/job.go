@@ -159,9 +159,12 @@ const (
 	Filter          // the message is not for this job
 	Reject          // it goes to the list of failed messages
 	Expire          // it is too late for it
+	Wait            // the Stage cannot decide now, so the batch is tried again
 )
 
-func (v Verdict) String() string { return [...]string{"delivered", "filtered", "failed", "expired"}[v] }
+func (v Verdict) String() string {
+	return [...]string{"delivered", "filtered", "failed", "expired", "waiting"}[v]
+}
 
 // An Outcome is a Stage's result for a message.
 type Outcome struct {

@@ -112,7 +112,9 @@ func (w *worker) attempt(ctx context.Context, inputs []Input) (int, error) {
 		if err := w.verify(ctx, inputs); err != nil {
 			return 0, err
 		}
-		b = w.build(stage, inputs)
+		if b, err = w.build(stage, inputs); err != nil {
+			return 0, err
+		}
 		b.confirming = confirming
 		b.holdsBack = w.holdsBack(ctx, b)
 		err = w.write(ctx, b)
@@ -129,7 +131,9 @@ func (w *worker) attempt(ctx context.Context, inputs []Input) (int, error) {
 			inputs = inputs[:j.decided]
 			continue
 		case j.undecided: // without a transaction, those before the undecided ones are delivered
-			b = w.build(stage, inputs[:j.decided])
+			if b, err = w.build(stage, inputs[:j.decided]); err != nil {
+				return 0, err
+			}
 			b.judgement = j
 		}
 		w.written(ctx, b)

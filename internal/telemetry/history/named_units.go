@@ -1,0 +1,198 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/unit"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/storage/resource"
+	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/formula"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+)
+
+// This file has what a change of a type's displays means for the units that its devices have named themselves.
+
+// ofTypeAndChannel selects rows of channel_unit. Its arguments are those of typeAndChannel.
+const ofTypeAndChannel = ` WHERE org = $1 AND channel = $2 AND ($3 = ':' OR source >= $3 AND source < $4)`
+
+func typeAndChannel(org auth.OrgID, typ, channel string) []any {
+	return []any{org, channel, typ + ":", typ + ";"}
+}
+
+// ReadNamedUnits returns the units that the devices of a type have named for a channel, by source.
+// The type "" stands for all sources. It checks no permission.
+func ReadNamedUnits(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, channel string) (map[string]reading.ChannelUnit, error) {
+	units := map[string]reading.ChannelUnit{}
+	err := store.Each(ctx, tx, func(rows *sql.Rows) error {
+		var source string
+		var c reading.ChannelUnit
+		if err := rows.Scan(&source, &c.Unit, &c.Sent); err != nil {
+			return err
+		}
+		units[source] = c
+		return nil
+	}, `SELECT source, unit, sent FROM channel_unit`+ofTypeAndChannel, typeAndChannel(org, typ, channel)...)
+	return units, errs.While("read the units that devices name", err)
+}
+
+// commonestUnit returns the known unit that most sources have, or "". agree reports whether all have it.
+func commonestUnit(named map[string]reading.ChannelUnit) (commonest string, agree bool) {
+	counts := map[string]int{}
+	for _, c := range named {
+		counts[c.Unit]++
+	}
+	units := slices.Sorted(maps.Keys(counts))
+	for _, u := range units {
+		if unit.IsKnown(u) && counts[u] > counts[commonest] {
+			commonest = u
+		}
+	}
+	return commonest, !slices.ContainsFunc(units, func(u string) bool { return !SameUnit(u, commonest) })
+}
+
+// followNamedUnits completes a Redefinition for each channel whose devices name their units.
+func (x *Redefinition) followNamedUnits(ctx context.Context, tx *store.Tx) error {
+	x.before, x.selfConverting = maps.Clone(x.before), map[string]bool{}
+	for _, channel := range slices.Sorted(maps.Keys(x.recorded)) {
+		before, after := displayOf(x.before, channel), displayOf(x.after, channel)
+		if _, rescaled := rescaling(before, after); !rescaled && SameUnit(before.Unit, after.Unit) {
+			continue
+		}
+		named, err := ReadNamedUnits(ctx, tx, x.Org, x.Type, channel)
+		if err != nil {
+			return err
+		}
+		if len(named) == 0 {
+			continue
+		}
+		if err := x.followNamed(ctx, tx, channel, named); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (x *Redefinition) followNamed(ctx context.Context, tx *store.Tx, channel string, named map[string]reading.ChannelUnit) error {
+	before, after := displayOf(x.before, channel), displayOf(x.after, channel)
+	_, rescaled := rescaling(before, after)
+	if after.Unit == "" && rescaled {
+		return nil
+	}
+	if after.Unit == "" { // the channels keep the unit that they are recorded in
+		return store.Exec(ctx, tx, `UPDATE channel_unit SET unit = $5`+ofTypeAndChannel, append(typeAndChannel(x.Org, x.Type, channel), before.Unit)...)
+	}
+	commonest, agree := commonestUnit(named)
+	if before.Unit == "" && !agree {
+		return x.convertSources(ctx, tx, channel, named, after)
+	}
+	if before.Unit == "" && unit.Converts(commonest, after.Unit) { // a first unit that differs from theirs is a change of unit
+		before.Unit = commonest
+		x.before[channel] = before
+	}
+	if !unit.Converts(before.Unit, after.Unit) || !followsNamedUnits(before) || !followsNamedUnits(after) {
+		return nil
+	}
+	naming := 0
+	for _, c := range named {
+		if unit.Converts(c.Sent, after.Unit) {
+			naming++
+		}
+	}
+	if x.past != PastSame {
+		x.selfConverting[channel] = naming >= x.recorded[channel].sources
+		return nil
+	}
+	m := *cmp.Or(after.Meaning, &reading.Meaning{})
+	if naming == 0 || m.Scales() || unit.Same(before.Unit, after.Unit) {
+		return nil
+	}
+	m.SentUnit = before.Unit // the devices name a wrong unit, which must not be converted from now on
+	after.Meaning = &m
+	x.after[channel] = after
+	return writeDisplay(ctx, tx, x.Org, x.Type, channel, after)
+}
+
+// followsNamedUnits reports whether a number that comes with a unit is recorded as the same amount in the display's.
+// That is so if it has no scale, or one that only converts between two units.
+func followsNamedUnits(d Display) bool {
+	m := cmp.Or(d.Meaning, &reading.Meaning{})
+	return m.SentUnit == "" && (!m.Scales() || unitBeforeScale(d) != "")
+}
+
+// convertSources converts the past of those devices that have named another unit than the first one of their type.
+func (x *Redefinition) convertSources(ctx context.Context, tx *store.Tx, channel string, named map[string]reading.ChannelUnit, after Display) error {
+	if x.past == PastSame {
+		return nil
+	}
+	now := time.Now().UnixMilli()
+	for _, source := range slices.Sorted(maps.Keys(named)) {
+		own := named[source]
+		if !unit.Converts(own.Unit, after.Unit) || unit.Same(own.Unit, after.Unit) {
+			continue
+		}
+		c := UnitChange{Channel: channel, Source: source, At: now, Unit: own.Unit, NextUnit: after.Unit}
+		c.Conversion = conversionBetween(own.Unit, after.Unit)
+		_, rescaled := rescaling(displayOf(x.before, channel), after)
+		c.converting = own.Sent != "" && !rescaled
+		if err := c.insert(ctx, tx, x.Org); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// pinNamedUnits makes new formulas read each input that has no stated unit in the one that most devices name. So
+// temp > 25 means the same on a device that names another unit. A configuration file must read back what it has written.
+func pinNamedUnits(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, before, after map[string]Display) error {
+	if resource.IsApplying(ctx) || resource.IsImporting(ctx) {
+		return nil
+	}
+	for _, channel := range slices.Sorted(maps.Keys(after)) {
+		d, was := after[channel], before[channel].Formula
+		if d.Formula == nil || len(d.Formula.Units) > 0 || was != nil && was.Text == d.Formula.Text {
+			continue
+		}
+		units, err := namedInputUnits(ctx, tx, org, typ, after, channel)
+		if err != nil {
+			return err
+		}
+		if len(units) == 0 {
+			continue
+		}
+		d.Formula = &reading.Formula{Text: d.Formula.Text, MaxAge: d.Formula.MaxAge, Units: units}
+		after[channel] = d
+		if err := writeDisplay(ctx, tx, org, typ, channel, d); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// namedInputUnits returns the commonest named unit of each input of a formula that has no stated one.
+func namedInputUnits(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, displays map[string]Display, channel string) (map[string]string, error) {
+	units := map[string]string{}
+	p, noProgram := formula.CompileOne(meaningsOf(displays), channel)
+	if noProgram != nil {
+		return units, nil //nolint:nilerr // checkFormulas refuses it
+	}
+	for _, input := range p.Channels[1:] {
+		if d := displayOf(displays, input); d.Unit != "" || d.Formula != nil {
+			continue
+		}
+		named, err := ReadNamedUnits(ctx, tx, org, typ, input)
+		if err != nil {
+			return nil, err
+		}
+		if commonest, _ := commonestUnit(named); commonest != "" {
+			units[input] = commonest
+		}
+	}
+	return units, nil
+}

@@ -1,0 +1,97 @@
+package reading
+
+import (
+	"cmp"
+	"encoding/json"
+
+	"github.com/keepmq/keepmq/internal/base/unit"
+)
+
+// A channel has one unit: the one that its type states, or else the first that its device has named. A number that comes
+// in another unit of that quantity is converted on arrival. So "900 W" and then "1.2 kW" are recorded as 900 and 1200 W.
+//
+// Each device has its own first unit, so no device can change how another one's numbers are recorded.
+
+// A ChannelUnit is what a source has said about the unit of one channel. The zero value is for one that has named none.
+type ChannelUnit struct {
+	// Unit is the one that the channel is recorded in, unless its type states one.
+	Unit string
+	// Sent is a unit that the source itself has named. It is empty if Unit was imported.
+	Sent string `cbor:",omitempty"`
+	// Lasting says that Sent was named in a Meta, and so also applies to later numbers without a unit.
+	Lasting bool `cbor:",omitempty"`
+}
+
+// ChannelUnits has the ChannelUnit of a source's channels. It is not changed once it is in use.
+type ChannelUnits map[string]ChannelUnit
+
+// After returns c as it is once a number has come with a unit, which may be "". lasting is as in ChannelUnit.
+func (c ChannelUnit) After(named string, lasting bool) ChannelUnit {
+	if named == "" {
+		return c
+	}
+	if _, converts := unit.Between(named, c.Unit); !converts {
+		return ChannelUnit{Unit: named, Sent: named, Lasting: lasting}
+	}
+	if lasting || c.Sent == "" {
+		c.Sent, c.Lasting = named, lasting
+	}
+	return c
+}
+
+// Convert returns a number of an Event in its channel's unit, and whether that has changed it.
+// named is the unit that it came with, or "". m is the channel's Meaning, or nil.
+func (c ChannelUnit) Convert(number float64, named string, m *Meaning) (_ float64, changed bool) {
+	if named == "" && c.Lasting {
+		named = c.Sent
+	}
+	expected := cmp.Or(m.expectedUnit(), c.Unit)
+	if named == "" || named == expected {
+		return number, false
+	}
+	conversion, converts := unit.Between(named, expected)
+	if !converts { // the type's unit is another word for what is sent, or the owner knows better
+		conversion, _ = unit.Between(named, c.Unit)
+	}
+	if !conversion.Changes() {
+		return number, false
+	}
+	return m.converted(number, conversion), true
+}
+
+// converted converts a number of an Event. A scale is meant for the new unit, and the Event has applied it already. m may be nil.
+func (m *Meaning) converted(number float64, c unit.Conversion) float64 {
+	if m == nil || !m.Scales() {
+		return c.Apply(number)
+	}
+	sent := (number - m.Offset) / cmp.Or(m.Scale, 1)
+	return floatOf(m.scale(json.Number(FormatNumber(c.Apply(sent), 0))))
+}
+
+// UnitOf returns the unit that an event names for one of its channels, or "".
+func (e *Event) UnitOf(channel string) string {
+	if own := e.Units[channel]; own != "" || e.announced == nil {
+		return own
+	}
+	for plain := range PlainNames(channel) {
+		if announced := e.announced[plain]; announced != "" {
+			return announced
+		}
+	}
+	return e.announced[channel]
+}
+
+// Announce gives an event the units that its device has named in earlier messages, by channel.
+func (e *Event) Announce(units map[string]string) { e.announced = units }
+
+// HasLastingUnits reports whether the event's units also apply to later events.
+func (e *Event) HasLastingUnits() bool { return e.lastingUnits }
+
+// toFirstUnit converts a value to the unit in which the event has had its channel before, and reports whether it could.
+func (e *Event) toFirstUnit(v *Value, named string) bool {
+	conversion, converts := unit.Between(named, e.Units[v.Channel])
+	if conversion.Changes() && v.Text == "" {
+		v.Number, v.Residue = e.meanings.Of(v.Channel).converted(v.Number, conversion), 0
+	}
+	return converts
+}

@@ -1,0 +1,84 @@
+package reading
+
+import "slices"
+
+// The history decides which of a source's sensors get labels, and which unit each channel has. Whoever reads the same
+// messages elsewhere, as a route does, asks the history for those decisions and applies them, and so has the same readings.
+
+// A RecordedQuery asks the history about a source.
+type RecordedQuery struct {
+	Source string
+	Settle bool // the source's last message may not be recorded yet
+}
+
+// A RecordedAnswer answers a RecordedQuery.
+type RecordedAnswer struct {
+	Recorded
+	Behind bool // the history has not recorded all messages yet
+	None   bool // no source of the organisation has a label or a unit
+}
+
+// Recorded has what the history has decided about one source.
+type Recorded struct {
+	Labelled []string     `cbor:",omitempty"` // the channels with a label from Origins that has not ended, sorted
+	Units    ChannelUnits `cbor:",omitempty"`
+}
+
+// Sender returns a hash of all that can make the history decide anew: an event's origin, its channels and their units.
+// id is a hash of its ids, or 0 if it has none.
+func (e *Event) Sender() (shape, id uint64) {
+	shape = hashOf(e.origin)
+	for i := range e.Values {
+		channel := e.Values[i].Channel
+		shape += hashOf([2]string{channel, e.UnitOf(channel)})
+	}
+	if !e.separable {
+		return shape, 0
+	}
+	for _, v := range idsIn(e.Values) {
+		id += hashOf(idLabel(v, e.Values))
+	}
+	return shape, id
+}
+
+// Follow is Separate for a reader beside the history. It also converts the event's numbers to the units of their channels.
+func (o *Origins) Follow(source string, e *Event, recorded *Recorded) {
+	if e.separable {
+		o.lists.keepPositions(SourceKey(source), e)
+	}
+	if e.separable && len(recorded.Labelled) > 0 {
+		labels := []string{o.labelOf(e.origin)}
+		for _, id := range idsIn(e.Values) {
+			labels = append(labels, idLabel(id, e.Values))
+		}
+		for _, label := range labels {
+			e.addLabel(label, recorded.Labelled)
+		}
+	}
+	for i := range e.Values {
+		v := &e.Values[i]
+		named := e.UnitOf(v.Channel)
+		if named == "" && len(recorded.Units) == 0 || v.Text != "" {
+			continue
+		}
+		own := recorded.Units[v.Channel].After(named, e.lastingUnits)
+		if number, converted := own.Convert(v.Number, named, e.meanings.Of(v.Channel)); converted {
+			v.Number, v.Residue = number, 0
+		}
+	}
+}
+
+// addLabel gives a label to those channels that are among the labelled ones with it.
+func (e *Event) addLabel(label string, labelled []string) {
+	for i := range e.Values {
+		v := &e.Values[i]
+		name := v.Channel + "[" + label + "]"
+		if _, found := slices.BinarySearch(labelled, name); !found || e.hasOneSource(v.Channel) {
+			continue
+		}
+		if named := e.Units[v.Channel]; named != "" {
+			e.Units[name] = named
+		}
+		v.Channel = name
+	}
+}

@@ -1,0 +1,161 @@
+package history
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/keepmq/keepmq/test/framework/fixture"
+)
+
+// A unitFixture has a type plug, whose devices register themselves.
+type unitFixture struct {
+	*fixture.Installation
+}
+
+func newUnitFixture(t *testing.T) unitFixture {
+	d := unitFixture{fixture.New(t, filepath.Join(t.TempDir(), "data"))}
+	d.Typed("type create plug --events plug/{device}", "Events")
+	return d
+}
+
+func (d unitFixture) send(device, fields string) {
+	d.T.Helper()
+	publishAcked(d.Installation, "plug/"+device, "{"+fields+"}")
+}
+
+// has waits until a channel has exactly some values.
+func (d unitFixture) has(device, channel string, want ...string) {
+	d.T.Helper()
+	var got []string
+	defer func() {
+		if d.T.Failed() {
+			d.T.Logf("the values are %q", got)
+		}
+	}()
+	d.Await(fmt.Sprint(device, " has ", channel, " ", want), func() bool {
+		out, _ := d.Command("history", "export", "plug:"+device, channel).Output() // it fails until the channel exists
+		got = nil
+		for _, line := range strings.Split(strings.TrimSpace(string(out)), "\n")[1:] {
+			got = append(got, line[strings.LastIndexByte(line, ',')+1:])
+		}
+		return slices.Equal(got, want)
+	})
+}
+
+func (d unitFixture) shows(want, line string) {
+	d.T.Helper()
+	d.Await(want+" is shown", func() bool {
+		out, err := d.Command(strings.Fields(line)...).Output()
+		return err == nil && regexp.MustCompile(want).Match(out)
+	})
+}
+
+func TestAChannelKeepsItsFirstUnit(t *testing.T) {
+	t.Parallel()
+	d := newUnitFixture(t)
+	d.send("a", `"power": "900 W"`)
+	d.send("a", `"power": "1.2 kW"`)
+	d.send("b", `"power": 2, "$meta": {"units": {"power": "kW"}}`)
+	d.send("b", `"power": 2500, "$meta": {"units": {"power": "W"}}`)
+	d.has("a", "power", "900", "1200")
+	d.has("b", "power", "2", "2.5")
+	d.Typed("alarm rule create High --type plug --channel power --above 3", "unit is missing: .* W and kW")
+	d.Typed("alarm rule create High --type plug --channel power --above 3 --unit kW", "above 3 kW")
+
+	d.Server.Kill()
+	d.Start()
+	d.send("a", `"power": "1.5 kW"`)
+	d.send("b", `"power": 2800`)
+	d.has("a", "power", "900", "1200", "1500")
+	d.has("b", "power", "2", "2.5", "2.8")
+
+	// The type's first unit converts the devices that differ, and needs no question.
+	d.Typed("type channel plug power --unit kW", "kW")
+	d.send("a", `"power": "700 W"`)
+	d.has("a", "power", "0.9", "1.2", "1.5", "0.7")
+	d.Typed("type channel plug power --unit W", "were converted")
+	d.send("b", `"power": 2900`)
+	d.has("a", "power", "900", "1200", "1500", "700")
+	d.has("b", "power", "2000", "2500", "2800", "2900")
+	d.Keepmq("", "type", "channel", "plug", "power", "--unit", "")
+	d.send("b", `"power": 100`)
+	d.has("b", "power", "2000", "2500", "2800", "2900", "100")
+	d.Typed("alarm list --all", "No alarms")
+
+	// A successor has its own first unit.
+	d.Typed("device delete plug:a --yes", "")
+	d.Typed("device create plug:a", "")
+	d.send("a", `"power": "3.5 kW"`)
+	d.has("a", "power", "3.5")
+	d.shows("active .*High", "alarm list")
+}
+
+func TestRulesAndFormulasFollowNamedUnits(t *testing.T) {
+	t.Parallel()
+	d := newUnitFixture(t)
+	d.send("eu", `"inside": "21 °C", "outside": "15 °C"`)
+	d.has("eu", "inside", "21")
+	d.Typed("alarm rule create Warm --type plug --channel inside --above 25", "above 25 °C")
+	d.Typed("type channel plug warm --formula inside>25", "inside in °C")
+	d.Typed("type channel plug spread --formula inside-outside --unit °C", "")
+	d.Typed("alarm rule create Spread --channel spread --above 10", "")
+
+	d.send("us", `"inside": "68 °F", "outside": "57.2 °F"`)
+	d.has("us", "inside", "68")
+	d.has("us", "warm", "0")
+	d.has("us", "spread", "6")
+	d.Typed("type channel plug spread --unit °F", "were converted")
+	d.Server.Kill()
+	d.Start()
+	d.send("us", `"inside": "70 °F", "outside": "60 °F"`)
+	d.has("us", "spread", "10.8", "10")
+	d.Typed("alarm list --all", "No alarms")
+
+	d.send("us", `"inside": "86 °F", "outside": "60 °F"`)
+	d.shows("active .*Warm.*above 77 °F", "alarm list")
+	d.shows("active .*Spread.*above 18 °F", "alarm list")
+	d.has("us", "warm", "0", "0", "1")
+	d.Typed("type channel plug warm --since 1d --replace --yes", "")
+	d.has("us", "warm", "0", "0", "1")
+}
+
+func TestAMistakenConversionIsUndone(t *testing.T) {
+	t.Parallel()
+	d := newUnitFixture(t)
+	d.Typed("type channel plug power --unit W", "")
+	d.Typed("alarm rule create High --type plug --channel power --above 5000", "")
+	d.send("a", fmt.Sprintf(`"ts": %d, "power": 4000`, time.Now().Unix()-60))
+	d.has("a", "power", "4000")
+	d.Typed("type channel plug power --past undo", "undo takes back the last --past convert")
+
+	// Without new readings, the old unit is enough.
+	d.Typed("type channel plug power --unit kW --past convert", "were converted")
+	d.Typed("type channel plug power --unit W", "were converted")
+	d.has("a", "power", "4000")
+
+	d.Typed("type channel plug power --unit kW --past convert", "were converted")
+	d.send("a", `"power": 4500`)
+	d.has("a", "power", "4", "4500")
+	for _, doubtful := range []string{"--unit W", "--unit W --past convert", "--scale 0.001"} {
+		d.Typed("type channel plug power "+doubtful, "If the devices have kept sending W, first give .* --past undo")
+	}
+	d.Typed("type channel plug power --past undo", "were converted")
+	d.has("a", "power", "4000", "4500")
+	d.Typed("alarm rule list", "above 5000 W")
+	d.Typed("type channel plug power --past undo", "undo takes back the last --past convert")
+}
+
+func TestAWrongNamedUnitIsNotConverted(t *testing.T) {
+	t.Parallel()
+	d := newUnitFixture(t)
+	d.send("a", `"power": 2, "$meta": {"units": {"power": "W"}}`)
+	d.has("a", "power", "2")
+	d.Typed("type channel plug power --unit kW --past same", "sent in W")
+	d.send("a", `"power": 3, "$meta": {"units": {"power": "W"}}`)
+	d.has("a", "power", "2", "3")
+}
