@@ -1332,8 +1332,9 @@ type Device struct {
 	StatedMetadata string         `json:"stated_metadata,omitzero"` // The owner's metadata as JSON, if the device has reported other. Conditions see this.
 	Through        string         `json:"through,omitzero"`         // The client that has last published for it, as kind:id, if that was not the device or its gateway.
 	Type           string         `json:"type"`
-	Value          any            `json:"value,omitzero"`   // Only in a list that is sorted by a channel: its latest number, or the start of its text.
-	Warning        string         `json:"warning,omitzero"` // Not in lists: the side effects of a change, such as other groups, or why a gateway does not act for a device.
+	Value          any            `json:"value,omitzero"`      // Only in a list that is sorted by a channel: its latest number, or the start of its text.
+	ValueUnit      string         `json:"value_unit,omitzero"` // The unit of that number, if it is known. Numbers of one quantity are converted to one unit.
+	Warning        string         `json:"warning,omitzero"`    // Not in lists: the side effects of a change, such as other groups, or why a gateway does not act for a device.
 }
 
 // DeviceCapacity is as the API has it.
@@ -1517,9 +1518,10 @@ type DeviceWithToken struct {
 	Token          string         `json:"token"`                    // Shown this once; the server keeps a hash only.
 	Topic          string         `json:"topic,omitzero"`           // With own topics: a topic for its events, if its type's mapping gives one.
 	Type           string         `json:"type"`
-	Username       string         `json:"username,omitzero"` // With own topics: the MQTT user name with which any client identifier works.
-	Value          any            `json:"value,omitzero"`    // Only in a list that is sorted by a channel: its latest number, or the start of its text.
-	Warning        string         `json:"warning,omitzero"`  // Not in lists: the side effects of a change, such as other groups, or why a gateway does not act for a device.
+	Username       string         `json:"username,omitzero"`   // With own topics: the MQTT user name with which any client identifier works.
+	Value          any            `json:"value,omitzero"`      // Only in a list that is sorted by a channel: its latest number, or the start of its text.
+	ValueUnit      string         `json:"value_unit,omitzero"` // The unit of that number, if it is known. Numbers of one quantity are converted to one unit.
+	Warning        string         `json:"warning,omitzero"`    // Not in lists: the side effects of a change, such as other groups, or why a gateway does not act for a device.
 }
 
 // Diagnostics is as the API has it.

@@ -79,7 +79,7 @@ func sortedValue(d client.Device) string {
 	if d.Value == nil {
 		return "-"
 	}
-	return string(document.Encode(d.Value))
+	return strings.TrimSpace(string(document.Encode(d.Value)) + " " + d.ValueUnit)
 }
 
 // printDeviceCount prints how many devices a list has on all of its pages.

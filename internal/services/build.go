@@ -491,12 +491,19 @@ func (l latestValues) each(ctx context.Context, a iam.Actor, org auth.OrgID, cha
 	if err != nil {
 		return err
 	}
+	units, err := reader.UnitsOf(ctx, channel)
+	if err != nil {
+		return err
+	}
 	found := false
 	err = fleet.Latest(ctx, channel, func(some []tsdb.Latest) error {
+		if err := units.Add(ctx, some); err != nil {
+			return err
+		}
 		for i := range some {
 			switch last := &some[i].Last; {
 			case last.Count > 0:
-				visit(some[i].Source, inventory.Value{Number: last.Mean()})
+				visit(some[i].Source, inventory.Value{Number: last.Mean(), Unit: units.Of(some[i].Source)})
 			case last.Time != 0:
 				visit(some[i].Source, inventory.Value{Text: last.Text, IsText: true})
 			}

@@ -138,6 +138,7 @@ func (s *Service) chooseWith(ctx context.Context, a iam.Actor, org auth.OrgID, q
 		if err := s.Latest(ctx, a, org, p.channel, p.values.add); err != nil {
 			return choice{}, err
 		}
+		p.values.convert()
 	}
 	alarms, err := s.Alarms(ctx, org)
 	if err != nil {

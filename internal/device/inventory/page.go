@@ -179,7 +179,7 @@ func (p *page) of(x *index, v *view) choice {
 		name := x.at(k.position).name()
 		c.names = append(c.names, name)
 		if p.by == ByChannel {
-			c.values[name] = k.value()
+			c.values[name] = p.values.of(name.String())
 		}
 	}
 	return c

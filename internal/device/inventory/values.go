@@ -2,14 +2,18 @@ package inventory
 
 import (
 	"hash/maphash"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
+
+	"github.com/keepmq/keepmq/internal/base/unit"
 )
 
 // A Value is a reading: a number, or else a text.
 type Value struct {
 	Number float64
+	Unit   string // of the number; empty if it is not known
 	Text   string
 	IsText bool
 }
@@ -26,17 +30,20 @@ const (
 type values struct {
 	seed    maphash.Seed
 	all     []hashedNumber
-	numbers map[uint64]float64 // those of all that are indexed
+	numbers map[uint64]int // the places in all of those that are indexed
 	texts   map[uint64]string
+	unitIDs map[string]int
+	units   []string // by ID
 }
 
 type hashedNumber struct {
 	hash   uint64
 	number float64
+	unit   int // an ID, so that the garbage collector need not scan the numbers
 }
 
 func newValues(devices int) *values {
-	return &values{seed: maphash.MakeSeed(), all: make([]hashedNumber, 0, devices), texts: map[uint64]string{}}
+	return &values{seed: maphash.MakeSeed(), all: make([]hashedNumber, 0, devices), texts: map[uint64]string{}, unitIDs: map[string]int{}}
 }
 
 func (v *values) add(device string, value Value) {
@@ -45,14 +52,38 @@ func (v *values) add(device string, value Value) {
 		v.texts[hash] = strings.Clone(prefix(value.Text, maxFirmware))
 		return
 	}
-	v.all = append(v.all, hashedNumber{hash, value.Number})
+	id, known := v.unitIDs[value.Unit]
+	if !known {
+		id = len(v.units)
+		v.unitIDs[value.Unit], v.units = id, append(v.units, value.Unit)
+	}
+	v.all = append(v.all, hashedNumber{hash, value.Number, id})
+}
+
+// convert brings the numbers of each quantity to one unit, after the last add. That is the first of their units
+// in alphabetical order, so that every page of a list has the same, in whichever order the readings come.
+func (v *values) convert() {
+	if len(v.units) < 2 {
+		return
+	}
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(v.unitIDs)), func(name string) bool { return !unit.IsKnown(name) })
+	conversions := make([]unit.Conversion, len(v.units))
+	for id, own := range v.units {
+		if i := slices.IndexFunc(names, func(name string) bool { return unit.Converts(own, name) }); i >= 0 {
+			conversions[id], _ = unit.Between(own, names[i])
+			v.units[id] = names[i]
+		}
+	}
+	for i, n := range v.all {
+		v.all[i].number = conversions[n.unit].Apply(n.number)
+	}
 }
 
 // indexAll indexes every number for fill.
 func (v *values) indexAll() {
-	v.numbers = make(map[uint64]float64, len(v.all))
-	for _, n := range v.all {
-		v.numbers[n.hash] = n.number
+	v.numbers = make(map[uint64]int, len(v.all))
+	for i, n := range v.all {
+		v.numbers[n.hash] = i
 	}
 }
 
@@ -72,10 +103,10 @@ func (v *values) indexBest(descending bool, pageSize int) bool {
 		sample[i] = sign * v.all[rand.IntN(len(v.all))].number //nolint:gosec // it affects only the speed
 	}
 	slices.Sort(sample)
-	v.numbers = map[uint64]float64{}
-	for _, n := range v.all {
+	v.numbers = map[uint64]int{}
+	for i, n := range v.all {
 		if sign*n.number <= sample[samples/share] {
-			v.numbers[n.hash] = n.number
+			v.numbers[n.hash] = i
 		}
 	}
 	return len(v.numbers) >= pageSize
@@ -93,8 +124,8 @@ func (c choice) endsWithNumber() bool {
 // fill gives a key the reading of a device.
 func (v *values) fill(k *key, d *summary) {
 	hash := maphash.String(v.seed, d.name().String())
-	if number, found := v.numbers[hash]; found {
-		k.rank, k.number = rankNumber, number
+	if i, found := v.numbers[hash]; found {
+		k.rank, k.number = rankNumber, v.all[i].number
 		return
 	}
 	if text, found := v.texts[hash]; found {
@@ -104,10 +135,14 @@ func (v *values) fill(k *key, d *summary) {
 	k.rank = rankMissing
 }
 
-// value returns the reading in a key, or nil.
-func (k key) value() *Value {
-	if k.rank == rankMissing {
-		return nil
+// of returns the reading of a device, or nil.
+func (v *values) of(device string) *Value {
+	hash := maphash.String(v.seed, device)
+	if i, found := v.numbers[hash]; found {
+		return &Value{Number: v.all[i].number, Unit: v.units[v.all[i].unit]}
 	}
-	return &Value{Number: k.number, Text: k.text, IsText: k.rank == rankText}
+	if text, found := v.texts[hash]; found {
+		return &Value{Text: text, IsText: true}
+	}
+	return nil
 }

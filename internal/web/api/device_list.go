@@ -71,7 +71,7 @@ func listedDevice(row inventory.Row) Device {
 	if v := row.SortedBy; v != nil && v.IsText {
 		d.Value = v.Text
 	} else if v != nil {
-		d.Value = v.Number
+		d.Value, d.ValueUnit = v.Number, v.Unit
 	}
 	return d
 }

@@ -49,6 +49,8 @@ type Device struct {
 	Alarms   int        `json:"alarms,omitempty" doc:"Only in that list: how many open alarms it has."`
 	Value    any        `json:"value,omitempty" doc:"Only in a list that is sorted by a channel: its latest number, or the start of its text."`
 
+	ValueUnit string `json:"value_unit,omitempty" doc:"The unit of that number, if it is known. Numbers of one quantity are converted to one unit."`
+
 	Created time.Time `json:"created"`
 
 	Info     DeviceInfo  `json:"info"`

@@ -349,3 +349,19 @@ func TestAcknowledgeAllAlarmsOfARule(t *testing.T) {
 	form.Del("only_where")
 	f.post(t, "/alarms", form).is(t, http.StatusOK).says(t, "Alarms acknowledged: 2.").omits(t, "no time for the rest")
 }
+
+func TestSortingConvertsUnits(t *testing.T) {
+	f := start(t)
+	f.signIn(t)
+	ctx, org := t.Context(), f.first.Org.ID
+	f.sensors(t, "heater", "kettle")
+	f.reads(t, "sensor-1", "power", 900.0)
+	f.reads(t, "heater", "power", 10.0)
+	f.reads(t, "kettle", "power", 2000.0)
+	require.OK(t, f.alarms.History.DB.Update(store.ForOrg(ctx, string(org)), func(tx *store.Tx) error {
+		const named = `INSERT INTO channel_unit (org, source, channel, unit)
+			VALUES ($1, 'sensor:sensor-1', 'power', 'W'), ($1, 'sensor:heater', 'power', 'kW'), ($1, 'sensor:kettle', 'power', 'W')`
+		return store.Exec(ctx, tx, named, org)
+	}))
+	f.opens(t, "/devices?sort=-value:power").listsDevices(t, "heater kettle sensor-1")
+}
