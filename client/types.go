@@ -2132,7 +2132,8 @@ type HomeChange struct {
 
 // ImportBatch is as the API has it.
 type ImportBatch struct {
-	Csv string `json:"csv"` // Up to 25,000 rows of time, device, channel and value, as in an export, without a header. An empty device or channel is that of the row before.
+	Csv      string `json:"csv"`                // Up to 25,000 rows of time, device, channel and value, as in an export, without a header. An empty device or channel is that of the row before.
+	ValuesAs string `json:"values_as,omitzero"` // Needed for channels with a scale, an offset or missing values. sent applies those.
 }
 
 // ImportChannels is as the API has it.
@@ -4234,11 +4235,12 @@ type Reading struct {
 
 // ReadingImport is as the API has it.
 type ReadingImport struct {
-	Channel string    `json:"channel,omitzero"`
-	Device  string    `json:"device"`
-	Texts   []string  `json:"texts,omitzero"`  // None, or one for each time. One that is not empty replaces the value.
-	Times   []int64   `json:"times,omitzero"`  // Milliseconds since 1970. With none, only the device is checked.
-	Values  []float64 `json:"values,omitzero"` // One for each time.
+	Channel  string    `json:"channel,omitzero"`
+	Device   string    `json:"device"`
+	Texts    []string  `json:"texts,omitzero"`     // None, or one for each time. One that is not empty replaces the value.
+	Times    []int64   `json:"times,omitzero"`     // Milliseconds since 1970. With none, only the device is checked.
+	Values   []float64 `json:"values,omitzero"`    // One for each time.
+	ValuesAs string    `json:"values_as,omitzero"` // Needed for a channel with a scale, an offset or missing values. sent applies those.
 }
 
 // Recording is as the API has it.
@@ -4989,7 +4991,7 @@ type StateValue struct {
 // StatedChannel is as the API has it.
 type StatedChannel struct {
 	Channel      string        `json:"channel"`
-	Converted    bool          `json:"converted,omitzero"`     // The type has a scale, an offset or missing values, which an import does not apply.
+	Converted    bool          `json:"converted,omitzero"`     // The type has a scale, an offset or missing values, so an import needs values_as.
 	Device       string        `json:"device"`                 // As in the request.
 	EarlierUnits []EarlierUnit `json:"earlier_units,omitzero"` // Oldest first.
 	Instead      string        `json:"instead,omitzero"`       // The channel that this title with a unit stands for. The other fields are about that one.

@@ -40,6 +40,7 @@ func historyImport(e *env) *cobra.Command {
 	f.StringVar(&x.Decimal, "decimal", "", "point or comma, if the numbers can be read both ways")
 	f.StringVar(&x.zone, "zone", "", "the time zone, such as Europe/Berlin or +01:00, if the file has local times and names none")
 	f.StringVar(&x.RepeatedHour, "repeated-hour", "", "first or second, for a time that occurs twice if the order of the rows does not tell")
+	f.StringVar(&x.Values, "values", "", "sent or recorded, for channels with a scale, an offset or missing values: sent applies those")
 	f.StringArrayVar(&x.Texts, "text", nil, "a channel whose values stay as they are written, such as 0042 or 1.10; may be repeated")
 	f.StringArrayVar(&x.Numbers, "number", nil, "a channel whose values are numbers, though they look like names; may be repeated")
 	f.StringVar(&x.TimeColumn, "time-column", "", "the title of the column with the time, if it is not a usual one")
@@ -72,6 +73,7 @@ func (x *importFlags) complete(c *cobra.Command) error {
 	}
 	x.Now = time.Now()
 	x.Dates, x.Decimal, x.RepeatedHour = strings.ToLower(x.Dates), strings.ToLower(x.Decimal), strings.ToLower(x.RepeatedHour)
+	x.Values = strings.ToLower(x.Values)
 	x.Rename = map[string]string{}
 	for _, pair := range x.renames {
 		i := strings.LastIndex(pair, "=") // the name of a Prometheus series has some too
@@ -101,7 +103,7 @@ func (e *env) importFile(ctx context.Context, name string, x importFlags) error 
 	if err != nil {
 		return err
 	}
-	if err := file.Apply(stated, func(float64) error { return ctx.Err() }); err != nil {
+	if err := e.applyStated(ctx, file, stated, name != "-"); err != nil {
 		return err
 	}
 	file.Replaces = x.replace
@@ -198,15 +200,37 @@ func (e *env) checkReadings(ctx context.Context, content *io.SectionReader, o re
 		if !errors.As(err, &question) {
 			return file, err
 		}
-		fmt.Fprintf(e.errw, "%s ", question.Text)
-		var answer string
-		if canAsk {
-			_, _ = fmt.Fscanln(e.in, &answer) // without input, there is no answer
-		}
-		if !o.Answer(question, answer) {
-			fmt.Fprintln(e.errw)
-			answers := first(strings.Join(question.Answers, " or "), strings.ToUpper(question.Option))
-			return nil, hint(fmt.Sprintf("answer the question, or give --%s %s", question.Option, answers), "nothing was imported")
+		if err := e.askAboutFile(question, canAsk, o.Answer); err != nil {
+			return nil, err
 		}
 	}
+}
+
+// applyStated gives a file what is known about its channels, and asks about what that leaves ambiguous.
+func (e *env) applyStated(ctx context.Context, file *readingfile.File, stated []readingfile.Statement, canAsk bool) error {
+	for {
+		err := file.Apply(stated, func(float64) error { return ctx.Err() })
+		question, ok := errors.AsType[*readingfile.Question](err)
+		if !ok {
+			return err
+		}
+		if err := e.askAboutFile(question, canAsk, file.Answer); err != nil {
+			return err
+		}
+	}
+}
+
+// askAboutFile shows a question, and passes the answer to accept.
+func (e *env) askAboutFile(question *readingfile.Question, canAsk bool, accept func(*readingfile.Question, string) bool) error {
+	fmt.Fprintf(e.errw, "%s ", question.Text)
+	var answer string
+	if canAsk {
+		_, _ = fmt.Fscanln(e.in, &answer) // without input, there is no answer
+	}
+	if accept(question, answer) {
+		return nil
+	}
+	fmt.Fprintln(e.errw)
+	answers := first(strings.Join(question.Answers, " or "), strings.ToUpper(question.Option))
+	return hint(fmt.Sprintf("answer the question, or give --%s %s", question.Option, answers), "nothing was imported")
 }

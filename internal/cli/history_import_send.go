@@ -34,7 +34,7 @@ func (e *env) sendReadings(ctx context.Context, r *remote, name string, file *re
 	}
 	progress, clearBar := e.showProgress(ctx, "Importing")
 	report, err := file.Send(func(rows []reading.Row) ([]reading.Outcome, error) {
-		return sendBatches(rows, func(batch client.ImportBatch) (client.ImportOutcomes, error) {
+		return sendBatches(rows, file.Values(), func(batch client.ImportBatch) (client.ImportOutcomes, error) {
 			return r.api().ImportBatch(ctx, r.org, started.ID, batch)
 		})
 	}, progress)
@@ -104,11 +104,11 @@ func importScope(name string, file *readingfile.File, replace bool) client.Impor
 }
 
 // sendBatches sends rows in as many requests as they need, and returns their outcomes so far.
-func sendBatches(rows []reading.Row, send func(client.ImportBatch) (client.ImportOutcomes, error)) ([]reading.Outcome, error) {
+func sendBatches(rows []reading.Row, values string, send func(client.ImportBatch) (client.ImportOutcomes, error)) ([]reading.Outcome, error) {
 	outcomes := make([]reading.Outcome, 0, len(rows))
 	for len(outcomes) < len(rows) {
 		text, count := reading.FormatBatch(rows[len(outcomes):], batchBytes)
-		answer, err := send(client.ImportBatch{Csv: text})
+		answer, err := send(client.ImportBatch{Csv: text, ValuesAs: values})
 		if err != nil {
 			return outcomes, err
 		}
@@ -172,7 +172,7 @@ func (e *env) previewReadings(ctx context.Context, r *remote, file *readingfile.
 	progress, clearBar := e.showProgress(ctx, "Reading")
 	var differ int64
 	report, err := file.Send(func(rows []reading.Row) ([]reading.Outcome, error) {
-		outcomes, err := sendBatches(rows, func(batch client.ImportBatch) (client.ImportOutcomes, error) {
+		outcomes, err := sendBatches(rows, file.Values(), func(batch client.ImportBatch) (client.ImportOutcomes, error) {
 			return r.api().CompareBatch(ctx, r.org, batch)
 		})
 		for i := range outcomes {

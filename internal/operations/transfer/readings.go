@@ -161,7 +161,7 @@ func (im *importer) sendReadings(ctx context.Context, path string, rows []readin
 		batch := rows[:count]
 		rows = rows[count:]
 		var answer client.ImportOutcomes
-		err := im.Call(ctx, http.MethodPost, path, client.ImportBatch{Csv: text}, &answer)
+		err := im.Call(ctx, http.MethodPost, path, client.ImportBatch{Csv: text, ValuesAs: "recorded"}, &answer)
 		if err == nil {
 			im.countOutcomes(batch, answer)
 			continue

@@ -68,7 +68,9 @@ func (s *Service) ImportFile(ctx context.Context, a iam.Actor, org auth.OrgID, u
 				return outcomes, err
 			}
 			batch, _ := reading.FormatBatch(rows[len(outcomes):], 1<<20)
-			more, err := s.ImportBatch(ctx, caller, org, id, batch)
+			more, err := s.WithRecorded(ctx, caller, org, file.Values(), batch, func(batch string) ([]reading.Outcome, error) {
+				return s.ImportBatch(ctx, caller, org, id, batch)
+			})
 			if err != nil {
 				return outcomes, err
 			}

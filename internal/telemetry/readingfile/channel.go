@@ -52,6 +52,7 @@ type streamColumn struct {
 	channel *channel
 
 	mentionedUnit string // in its title, where it need not be the unit of the numbers
+	bracketText   string // in the last brackets of its title, if that is no known unit
 }
 
 // A channel is where cells are stored. Several sheets or tables may add to it.
@@ -145,7 +146,8 @@ func (f *File) nameChannels() {
 			c.unit = cmp.Or(unitInTitle(c.title), unitInTitle(s.series))
 			if c.unit == "" {
 				c.mentionedUnit = cmp.Or(mentionedUnit(c.title), mentionedUnit(s.series))
-				f.hasUnitTexts = f.hasUnitTexts || c.mentionedUnit != ""
+				c.bracketText = cmp.Or(unknownInBrackets(c.title), unknownInBrackets(s.series))
+				f.hasUnitTexts = f.hasUnitTexts || c.mentionedUnit != "" || c.bracketText != ""
 			}
 			if c.numbers && len(c.named) == 0 {
 				c.channel.addNamed(c.unit)

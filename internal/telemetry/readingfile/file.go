@@ -44,6 +44,7 @@ type Options struct {
 	Dates        string            // "dmy", "mdy" or "ymd"; "": find out
 	Decimal      string            // "point" or "comma"; "": find out
 	RepeatedHour string            // "first" or "second", where the order of the rows does not tell
+	Values       string            // AsSent or AsRecorded; "": ask if that makes a difference
 	Zone         *time.Location    // of times for which the file names none; nil: ask if there are any
 	Now          time.Time         // required
 	// Untrusted refuses Parquet, whose reader allocates what a file asks for. A server must set it.
@@ -62,6 +63,9 @@ func (o *Options) Validate() error {
 	if !slices.Contains([]string{"", "first", "second"}, o.RepeatedHour) {
 		all = append(all, errors.New("--repeated-hour takes first or second"))
 	}
+	if !slices.Contains([]string{"", AsSent, AsRecorded}, o.Values) {
+		all = append(all, errors.New("--values takes sent or recorded"))
+	}
 	for _, symbol := range o.Units {
 		if _, known := units[symbol]; !known {
 			all = append(all, fmt.Errorf("--unit takes a unit such as W, kWh or hPa, not %s", quote(symbol)))
@@ -77,7 +81,7 @@ func (o *Options) Validate() error {
 
 // A Question says that a file can be read in several ways. Its owner has to choose.
 type Question struct {
-	Option  string // "dates", "decimal", "repeated-hour" or ZoneOption
+	Option  string // "dates", "decimal", "repeated-hour", "values" or ZoneOption
 	Text    string
 	Answers []string // none for ZoneOption
 }
@@ -107,6 +111,8 @@ func (o *Options) Answer(q *Question, answer string) bool {
 		o.Dates = answer
 	case "decimal":
 		o.Decimal = answer
+	case "values":
+		o.Values = answer
 	default:
 		o.RepeatedHour = answer
 	}

@@ -127,6 +127,7 @@ type Statement struct {
 }
 
 // Apply checks the file again with the kinds and units that its channels have. An export states the kinds of its values itself.
+// Its errors are like those of Check.
 func (f *File) Apply(all []Statement, progress func(float64) error) error {
 	f.isApplied = true
 	namesUnits := f.hasUnitTexts || slices.ContainsFunc(f.channels, func(c *channel) bool { return len(c.units)+len(c.named) > 0 })
@@ -161,10 +162,6 @@ func (f *File) checkKinds() error {
 
 // noteKind shows the guess about a cell that can be read as a number.
 func (p *pass) noteKind(r *row, text string, c *channel) {
-	if p.stated[[2]string{c.device, c.name}].Converted && c.unit == "" && !p.isExport && !p.tally.notes.count(r.Place, "converted") {
-		p.tally.notes.add(r.Place, "converted", "Channels such as %s are imported as they are, without the scale, offset "+
-			"and missing values of their type. If the file has raw values, convert them first", quote(c.name))
-	}
 	if c.kindStated || !c.isText && !c.spellings.mayBeName(text) {
 		return
 	}

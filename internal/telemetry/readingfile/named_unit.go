@@ -70,6 +70,15 @@ func unitInBrackets(title string) string {
 	return ""
 }
 
+// unknownInBrackets returns the text in the last brackets of a title, unless it is a known unit.
+func unknownInBrackets(title string) string {
+	all := bracketed.FindAllStringSubmatch(title, -1)
+	if len(all) == 0 || knownUnit(all[len(all)-1][1]) != "" {
+		return ""
+	}
+	return all[len(all)-1][1]
+}
+
 // distinctUnit returns the unit that a word stands for, or "". A word may be anything, as in "Phase A" or "per day",
 // unless it has a prefix or a sign.
 func distinctUnit(word string) string {
@@ -152,6 +161,19 @@ func (r *row) unitOf(c column) string {
 
 // unitTextOf returns the words that stand in the place of a column's unit, whether they are a known unit or not.
 func (r *row) unitTextOf(c column) string { return cmp.Or(r.cell(c.unitColumn), c.unitText) }
+
+// checkUnknownUnit refuses a number in a unit that an import cannot convert, if that is one of its channel's quantity, as ft is for m.
+func (p *pass) checkUnknownUnit(r *row, from column, in *streamColumn) error {
+	text, c := cmp.Or(strings.Trim(r.unitTextOf(from), "[]()"), in.bracketText), in.channel
+	if text == "" || c.isText {
+		return nil
+	}
+	own := p.stated[[2]string{c.device, c.name}].Unit
+	if x := parseCell(r.cells[from.index]); x.kind != numberCell || x.unit != "" || !isOtherUnit(text, own) {
+		return nil
+	}
+	return cannotConvert(c, text, own)
+}
 
 // noteUnknownUnit says that a number was stored in its channel's unit, though the file has other words for its unit.
 func (p *pass) noteUnknownUnit(r *row, from column, c *channel) {
@@ -285,9 +307,18 @@ func (p *pass) conversion(c *channel, from string, at int64) (to string, needed 
 		return to, false, nil
 	case known && (isKnown || to == "") && source.base == target.base:
 		return to, true, nil
+	case p.isApplied && isOtherUnit(from, to):
+		return to, false, cannotConvert(c, from, to)
 	case SameUnit(from, to), !p.isApplied, !isKnown && !slices.Contains(c.named, to): // the owner's own word for it cannot be judged
 		return to, false, nil
 	}
-	return to, false, fmt.Errorf("the file has %s in %s, which cannot be converted to the channel's unit %s; "+
+	return to, false, cannotConvert(c, from, to)
+}
+
+// isOtherUnit reports whether two units measure one quantity, and differ.
+func isOtherUnit(a, b string) bool { return baseunit.Converts(a, b) && !baseunit.Same(a, b) }
+
+func cannotConvert(c *channel, from, to string) error {
+	return fmt.Errorf("the file has %s in %s, which cannot be converted to the channel's unit %s; "+
 		"convert the file, or give those readings another channel with --rename", quote(c.name), quote(from), quote(to))
 }

@@ -177,6 +177,9 @@ func (p *pass) addGroup(r *row, group int) error {
 			p.noteSeveralNames(r, c.title, before, column.channel.last.Text)
 		}
 		if unit == "" {
+			if err := p.checkUnknownUnit(r, c, column); err != nil {
+				return err
+			}
 			p.noteUnknownUnit(r, c, column.channel)
 			p.noteMentionedUnit(r, c, column.mentionedUnit, column.channel)
 		}
@@ -389,6 +392,9 @@ func wrongMark(text string, decimalComma bool) error {
 func (p *pass) readNumber(r *row, text string, x cell, unit, digits string, c *channel, v *reading.Value) (*reason, error) {
 	to, converted, err := p.conversion(c, unit, v.Time)
 	if err != nil {
+		return nil, err
+	}
+	if err := p.checkValues(c, unit, to, converted); err != nil {
 		return nil, err
 	}
 	number, residue, exact, err := reading.ParseNumber(digits)

@@ -111,13 +111,14 @@ var (
 	noValuesReason    = &reason{"no_values", "no values"}
 	untitledReason    = &reason{"no_title", "the column has no title"}
 	noValueReason     = &reason{"no_value", "a word for a missing value, such as nan, null or unavailable, or a formula without a saved result"}
+	missingReason     = &reason{string(Missing), `a value that the channel's type states to mean "no reading"`}
 	longTextReason    = &reason{"long_text", fmt.Sprintf("a text of more than %d bytes", reading.MaxText)}
 	aboveHeaderReason = &reason{"above_header", "it looks like readings, but is above the header; move the header to the top"}
 	tooLargeReason    = &reason{"too_large", "a number beyond ±1e100"}
 )
 
 // harmlessReasons are those for what is no reading. Any other reason means that a value is missing from the history.
-var harmlessReasons = []*reason{unitsReason, totalsReason, remarkReason, noValuesReason, noValueReason}
+var harmlessReasons = []*reason{unitsReason, totalsReason, remarkReason, noValuesReason, noValueReason, missingReason}
 
 // notes collects notes by topic, each with its first example.
 type notes struct {

@@ -201,6 +201,8 @@ func (s *sender) count() {
 			s.tally.Readings.AlreadyThere++
 			s.tally.notes.add(x.at, "already there", "Readings were already there: the history, or an earlier row, has the same value at the same time")
 			there = true
+		case Missing:
+			s.tally.skipReading(missingReason, x.at)
 		default:
 			s.tally.skipReading(&reason{string(x.outcome), s.reasonOf(x.outcome)}, x.at)
 		}

@@ -30,6 +30,8 @@ type ReadingImport struct {
 	Times   []int64   `json:"times,omitempty" doc:"Milliseconds since 1970. With none, only the device is checked."`
 	Values  []float64 `json:"values,omitempty" doc:"One for each time."`
 	Texts   []string  `json:"texts,omitempty" doc:"None, or one for each time. One that is not empty replaces the value."`
+
+	ValuesAs string `json:"values_as,omitempty" enum:"sent,recorded" doc:"Needed for a channel with a scale, an offset or missing values. sent applies those."`
 }
 
 func (s *server) importReadings(ctx context.Context, actor iam.Actor, in *inOrgBody[ReadingImport]) error {
@@ -37,12 +39,20 @@ func (s *server) importReadings(ctx context.Context, actor iam.Actor, in *inOrgB
 	if len(b.Values) != len(b.Times) || len(b.Texts) > 0 && len(b.Texts) != len(b.Times) {
 		return errs.E(errs.Invalid, "values, and texts if given, must be as many as times")
 	}
-	values := make([]reading.Value, len(b.Times))
+	rows := make([]reading.Row, len(b.Times))
 	for i, t := range b.Times {
-		values[i] = (reading.Value{Channel: b.Channel, Time: t, Number: b.Values[i]})
+		rows[i] = reading.Row{Device: b.Device, Value: reading.Value{Channel: b.Channel, Time: t, Number: b.Values[i]}}
 		if len(b.Texts) > 0 {
-			values[i].Text = b.Texts[i]
+			rows[i].Text = b.Texts[i]
 		}
+	}
+	rows, _, err := s.History.AsRecorded(ctx, actor, in.org(), b.ValuesAs, rows)
+	if err != nil {
+		return err
+	}
+	values := make([]reading.Value, len(rows))
+	for i, row := range rows {
+		values[i] = row.Value
 	}
 	return s.History.Import(ctx, actor, in.org(), b.Device, values)
 }
@@ -76,6 +86,8 @@ type StartedImport struct {
 // ImportBatch is a part of an import's readings.
 type ImportBatch struct {
 	CSV string `json:"csv" minLength:"1" doc:"Up to 25,000 rows of time, device, channel and value, as in an export, without a header. An empty device or channel is that of the row before."`
+
+	ValuesAs string `json:"values_as,omitempty" enum:"sent,recorded" doc:"Needed for channels with a scale, an offset or missing values. sent applies those."`
 }
 
 // ImportOutcomes says what became of the readings of a batch.
@@ -85,7 +97,7 @@ type ImportOutcomes struct {
 
 // ImportOutcome is what became of successive readings.
 type ImportOutcome struct {
-	Outcome string `json:"outcome" enum:"stored,already_there,replaced,differs,expired,aggregated,too_old,crowded,no_channel,over_quota" doc:"The first three are kept."`
+	Outcome string `json:"outcome" enum:"stored,already_there,replaced,differs,expired,aggregated,too_old,crowded,no_channel,over_quota,missing" doc:"The first three are kept."`
 	Count   int    `json:"count"`
 }
 
@@ -105,12 +117,16 @@ func (s *server) importBatch(ctx context.Context, actor iam.Actor, in *struct {
 	ID   string `path:"id" maxLength:"64"`
 	Body ImportBatch
 }) (*body[ImportOutcomes], error) {
-	outcomes, err := s.History.ImportBatch(ctx, actor, in.org(), in.ID, in.Body.CSV)
+	outcomes, err := s.History.WithRecorded(ctx, actor, in.org(), in.Body.ValuesAs, in.Body.CSV, func(batch string) ([]reading.Outcome, error) {
+		return s.History.ImportBatch(ctx, actor, in.org(), in.ID, batch)
+	})
 	return reply(outcomes, err, outcomesOf)
 }
 
 func (s *server) compareBatch(ctx context.Context, actor iam.Actor, in *inOrgBody[ImportBatch]) (*body[ImportOutcomes], error) {
-	outcomes, err := s.History.CompareBatch(ctx, actor, in.org(), in.Body.CSV)
+	outcomes, err := s.History.WithRecorded(ctx, actor, in.org(), in.Body.ValuesAs, in.Body.CSV, func(batch string) ([]reading.Outcome, error) {
+		return s.History.CompareBatch(ctx, actor, in.org(), batch)
+	})
 	return reply(outcomes, err, outcomesOf)
 }
 
@@ -178,7 +194,7 @@ type StatedChannel struct {
 	Device    string        `json:"device" doc:"As in the request."`
 	Channel   string        `json:"channel"`
 	Kind      reading.Kind  `json:"kind,omitempty"`
-	Converted bool          `json:"converted,omitempty" doc:"The type has a scale, an offset or missing values, which an import does not apply."`
+	Converted bool          `json:"converted,omitempty" doc:"The type has a scale, an offset or missing values, so an import needs values_as."`
 	Unit      string        `json:"unit,omitempty"`
 	Instead   string        `json:"instead,omitempty" doc:"The channel that this title with a unit stands for. The other fields are about that one."`
 	Earlier   []EarlierUnit `json:"earlier_units,omitempty" doc:"Oldest first."`

@@ -46,7 +46,7 @@ func (s *server) importReadings(w http.ResponseWriter, r *http.Request, actor ia
 		Options: readingfile.Options{
 			Device: q.Get("device"), DeviceColumn: q.Get("device-column"), TimeColumn: q.Get("time-column"), Sheet: q.Get("sheet"),
 			Dates: q.Get("dates"), Decimal: q.Get("decimal"), RepeatedHour: q.Get("repeated-hour"), Now: time.Now(),
-			Texts: channelList(q.Get("text")), Numbers: channelList(q.Get("number")),
+			Texts: channelList(q.Get("text")), Numbers: channelList(q.Get("number")), Values: q.Get("values"),
 		},
 	}
 	var report readingfile.Report

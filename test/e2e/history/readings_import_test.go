@@ -3,6 +3,8 @@ package history
 import (
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -110,4 +112,24 @@ func TestImportReportsWhatTheStoreLeavesOut(t *testing.T) {
 		full = fmt.Appendf(full, "%d,sensor-1,%d\n", time.Now().Unix()-i, i*i)
 	}
 	d.Keepmq(`(?s)Skipped \d+ readings .*org.history_bytes.*Readings +30000 .*no room for all readings`, "history", "import", d.File("full.csv", string(full)))
+}
+
+func TestImportAsksAboutAScale(t *testing.T) {
+	t.Parallel()
+	d := fixture.NewFleet(t)
+	d.Keepmq("", "type", "channel", "sensor", "probe", "--scale", "0.1")
+	at, file := time.Now().Add(-time.Minute), filepath.Join(t.TempDir(), "log.csv")
+	require.OK(t, os.WriteFile(file, []byte("time,probe\n"+at.Format(time.RFC3339)+",302\n"), 0o600))
+	d.Keepmq("give --values sent or recorded", "history", "import", file, "--device", "sensor-1")
+	d.Keepmq("", "history", "import", file, "--device", "sensor-1", "--values", "sent")
+
+	var app keepmq.AppWithToken
+	d.API.Call(http.MethodPost, "/orgs/"+d.Org+"/apps", keepmq.NewApp{}, &app)
+	one := keepmq.ReadingImport{Device: "sensor-1", Channel: "probe", Times: []int64{at.UnixMilli() + 1000}, Values: []float64{15}}
+	if err := d.ClientOf(app).ImportReadings(t.Context(), d.Org, one); !strings.Contains(fmt.Sprint(err), "values_as") {
+		t.Errorf("got %v, want the question", err)
+	}
+	one.ValuesAs = "sent"
+	require.OK(t, d.ClientOf(app).ImportReadings(t.Context(), d.Org, one))
+	d.Keepmq(`(?s) 30\.2\n.* 1\.5\n`, "history", "query", "sensor-1", "probe")
 }
