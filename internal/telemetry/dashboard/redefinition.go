@@ -10,6 +10,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/unit"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
@@ -70,13 +71,13 @@ func (d Dashboard) followPanel(ctx context.Context, tx *store.Tx, x *history.Red
 	pins := p.Unit == "" && unit.Converts(step.From, step.To)
 	switch {
 	case p.Unit != "" && !history.SameUnit(p.Unit, step.From):
-		d.object(x.CannotConvert, step)
+		x.CannotConvert(step, d.dependent())
 		return false, nil
 	case confined && !(pins && resource.IsApplying(ctx)): // the next apply would bring a file's numbers back
 		p.convert(step)
 		return true, nil
 	case !pins:
-		d.object(x.CannotConvert, step)
+		x.CannotConvert(step, d.dependent())
 		return false, nil
 	}
 	if !confined {
@@ -85,7 +86,7 @@ func (d Dashboard) followPanel(ctx context.Context, tx *store.Tx, x *history.Red
 			return false, err
 		}
 		if slices.ContainsFunc(others, func(other string) bool { return !history.SameUnit(other, step.From) }) {
-			d.object(x.NeedsUnit, step)
+			x.NeedsUnit(step, d.dependent())
 			return false, nil
 		}
 	}
@@ -113,16 +114,10 @@ func (d Dashboard) reaches(ctx context.Context, tx *store.Tx, x *history.Redefin
 	return covered, false, err
 }
 
-// object raises an objection that only an edit of the dashboard can end. A private one raises none, since nobody else could make that edit.
-func (d Dashboard) object(raise func(history.UnitStep, resource.Dependent), step history.UnitStep) {
-	if d.person == "" {
-		raise(step, d.dependent())
-	}
-}
-
+// dependent returns the dashboard as a message names it. Only its owner learns the name of a private one; for others it is counted.
 func (d Dashboard) dependent() resource.Dependent {
 	if d.person != "" {
-		return resource.Dependent{Noun: "dashboard", Name: d.Definition.Name} // it is only counted
+		return resource.Dependent{Noun: "private dashboard", Name: d.Definition.Name, Owner: auth.Person.String() + ":" + d.person}
 	}
 	return resource.Dependent{Noun: "dashboard", Name: d.Definition.Name, Section: "dashboards", Read: "type:write"}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/require"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
@@ -37,4 +38,20 @@ func TestThresholdsKeepTheirUnit(t *testing.T) {
 		got = append(got, fmt.Sprintf("%v/%v%s", *p.Thresholds[0].Above, *p.Max, p.Unit))
 	}
 	w.equal(got, "[1.5/3 1.5/3 1500/3000W 1500/3000W 1500/3000]")
+}
+
+func TestAPrivateDashboardKeepsNoNumberInSilence(t *testing.T) {
+	t.Parallel()
+	w, ctx := newWorld(t), t.Context()
+	w.meter("main", "MW")
+	describe := func(a iam.Actor, unit string, scale float64) error {
+		d := history.Display{Unit: unit, Meaning: &reading.Meaning{Scale: scale}}
+		return w.History.SetTypeDisplays(ctx, a, w.org, "fridge", map[string]history.Display{"power": d})
+	}
+	require.OK(t, describe(w.owner, "W", 0))
+	p := power(KindGauge, "")
+	p.Max = new(3000.0) // in W or in MW, whichever device comes first
+	w.share(Sharing{Audience: Private}, p)
+	w.refused(describe(w.owner, "kW", 0.001), errs.Conflict, `the numbers in private dashboard "Cold chain"`)
+	w.refused(describe(w.key("manager"), "kW", 0.001), errs.Conflict, "the numbers in 1 private dashboard")
 }
