@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"math"
@@ -84,15 +85,42 @@ func (s *server) listReadings(ctx context.Context, actor iam.Actor, in *InFigure
 		return nil, err
 	}
 	var items []Reading
-	switch {
-	case in.Figure == "consumption":
-		items, err = s.consumptionOf(ctx, r, c, q)
-	case in.Figure != "" || q.Step != 0 || q.Months || in.Average == "time":
-		items, err = figuresOf(ctx, c, q, in)
-	default:
+	if in.Figure != "" || q.Step != 0 || q.Months || in.Average == "time" {
+		items, err = s.chosenFigures(ctx, r, c, q, in)
+	} else {
 		items, err = singleReadings(ctx, c, q)
 	}
 	return &body[list[Reading]]{Body: list[Reading]{Items: items}}, err
+}
+
+// chosenFigures returns the figures that are asked for, or says why the channel has none of that sort.
+func (s *server) chosenFigures(ctx context.Context, r *history.Reader, c history.Channel, q figure.Query, in *InFigures) ([]Reading, error) {
+	d, err := statedOf(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	name, chosen := reading.QuoteChannel(c.Channel), cmp.Or(in.Figure, "average")
+	if d.Kind == reading.KindState && chosen != "average" || d.Kind == reading.KindEvent && chosen == "consumption" {
+		return nil, errs.E(errs.Invalid, "%s has the kind %s, so its %s means nothing; ask for its readings, or give it another kind", name, d.Kind, chosen)
+	}
+	var items []Reading
+	if chosen == "consumption" {
+		items, err = s.consumptionOf(ctx, r, c, d, q)
+	} else {
+		items, err = figuresOf(ctx, c, d, q, in)
+	}
+	if err != nil || len(items) > 0 {
+		return items, err
+	}
+	last, err := c.Last(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if last != nil && last.Text != "" {
+		return nil, errs.E(errs.Invalid, "%s has texts, and no numbers in this period, so it has no %s; ask for its readings, without a step or a figure",
+			name, chosen)
+	}
+	return items, nil
 }
 
 func singleReadings(ctx context.Context, c history.Channel, q figure.Query) ([]Reading, error) {
@@ -114,11 +142,7 @@ func statedOf(ctx context.Context, c history.Channel) (figure.Description, error
 	return figure.Stated(display.Meaning, display.Unit), err
 }
 
-func figuresOf(ctx context.Context, c history.Channel, q figure.Query, in *InFigures) ([]Reading, error) {
-	d, err := statedOf(ctx, c)
-	if err != nil {
-		return nil, err
-	}
+func figuresOf(ctx context.Context, c history.Channel, d figure.Description, q figure.Query, in *InFigures) ([]Reading, error) {
 	if in.Figure == "sum" {
 		if err := checkSummable(ctx, c); err != nil {
 			return nil, err
@@ -164,11 +188,7 @@ func partOf(covered float64) *float64 {
 	return new(math.Round(covered*1000) / 1000)
 }
 
-func (s *server) consumptionOf(ctx context.Context, r *history.Reader, c history.Channel, q figure.Query) ([]Reading, error) {
-	d, err := statedOf(ctx, c)
-	if err != nil {
-		return nil, err
-	}
+func (s *server) consumptionOf(ctx context.Context, r *history.Reader, c history.Channel, d figure.Description, q figure.Query) ([]Reading, error) {
 	m, err := s.Dashboards.ConsumptionOf(ctx, r, c, d, q)
 	if err != nil {
 		return nil, err

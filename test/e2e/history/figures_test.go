@@ -62,3 +62,17 @@ func TestAFirstUnitFollowsTheNamedOne(t *testing.T) {
 	d.Recorded("sensor-1", "end", 1)
 	d.Keepmq(`(?s) 0\.412\n.* 1\.5\n`, "history", "query", "sensor-1", "power")
 }
+
+func TestFiguresThatMeanNothing(t *testing.T) {
+	t.Parallel()
+	d := fixture.NewFleet(t)
+	d.Keepmq("", "type", "channel", "sensor", "gear", "--kind", "state")
+	d.Send(`{"mode": "eco", "gear": 3}`)
+	d.Recorded("sensor-1", "gear", 1)
+	for _, figure := range []string{"average", "sum", "consumption"} {
+		d.Keepmq(`"mode" has texts.*no `+figure, "history", "query", "sensor-1", "mode", "--figure", figure)
+	}
+	d.Keepmq(`"mode" has texts`, "history", "query", "sensor-1", "mode", "--step", "1h")
+	d.Keepmq("eco", "history", "query", "sensor-1", "mode")
+	d.Keepmq("kind state, so its consumption means nothing", "history", "query", "sensor-1", "gear", "--figure", "consumption")
+}
