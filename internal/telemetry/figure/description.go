@@ -89,15 +89,18 @@ func assumeKind(display history.Display, last tsdb.Point, numbers, hours []tsdb.
 		return reading.KindText
 	case display.Unit == "" && len(numbers) > 0 && !slices.ContainsFunc(numbers, isAmount):
 		return reading.KindState
-	case unit.IsEnergy(display.Unit) && movesOf(numbers).countUp(), risesForDays(hours):
+	case unit.IsEnergy(display.Unit) && movesOf(numbers).countUp(), risesForDays(hours, display.Unit):
 		return reading.KindCounter
 	}
 	return reading.KindNumber
 }
 
 // risesForDays reports whether some hourly aggregates cover a day or more, and never fall other than to about 0.
-func risesForDays(hours []tsdb.Point) bool {
-	rises, resets := 0, 0
+//
+// A meter of energy, volume or rain may rise in only a few of them. It then shows that it counts by keeping its value, which amounts do not.
+func risesForDays(hours []tsdb.Point, unitName string) bool {
+	isMeter := unit.IsEnergy(unitName) || unit.Converts(unitName, "L") || unit.Converts(unitName, "mm")
+	rises, kept, resets := 0, 0, 0
 	for i := 1; i < len(hours); i++ {
 		switch earlier, later := &hours[i-1], &hours[i]; {
 		case later.Min < 0, later.Min < earlier.Max && later.Min > earlier.Max/10 && earlier.Min > earlier.Max/10:
@@ -106,9 +109,11 @@ func risesForDays(hours []tsdb.Point) bool {
 			resets++
 		case later.Max > earlier.Max:
 			rises++
+		case isMeter && later.Max > 0:
+			kept++
 		}
 	}
-	return rises >= 6 && 3*resets <= rises && hours[len(hours)-1].Time-hours[0].Time >= oneDay.Milliseconds()
+	return rises > 0 && rises+kept >= 6 && 3*resets <= rises+kept && hours[len(hours)-1].Time-hours[0].Time >= oneDay.Milliseconds()
 }
 
 // assumeReports takes the habit that most of the readings show.
