@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -54,33 +55,82 @@ type modelDevice struct {
 }
 
 // valuesBefore returns the last value before a time of each device that is not silent. It is not sure
-// while one is about to become so. Looking back, a device is silent from its first missing report on.
-func valuesBefore(fleet []modelDevice, at int64, looksBack bool) (values []float64, sure bool) {
+// while one is about to become so.
+func valuesBefore(fleet []modelDevice, at int64) (values []float64, sure bool) {
 	for _, d := range fleet {
-		var previous, last sample
-		for _, s := range d.samples {
-			if s.at < at {
-				previous, last = last, s
-			}
-		}
-		holds, lost := d.every*7/2, 5*d.every+5*minuteMillis
-		if looksBack && d.every > 0 && at-last.at <= minuteMillis && last.at-previous.at > holds {
-			return nil, false // it is back, and counts for a part of this minute
-		}
-		isNext := func(s sample) bool { return s.at > last.at && s.at <= last.at+holds }
-		if looksBack && !slices.ContainsFunc(d.samples, isNext) && time.Now().UnixMilli()-last.at > lost {
-			holds, lost = d.every*9/10, d.every*11/10+minuteMillis
-		}
-		if sinceLast := time.Now().UnixMilli() - last.at; looksBack && sinceLast > holds && sinceLast <= lost && at-last.at > d.every*9/10 {
-			return nil, false // it may be silent by now
-		}
-		if age := at - last.at; d.every == 0 || age <= holds {
+		last := d.samples[d.lastBefore(at)]
+		if age := at - last.at; d.every == 0 || age <= d.every*7/2 {
 			values = append(values, last.value)
-		} else if age <= lost {
+		} else if age <= 5*d.every+5*minuteMillis {
 			return nil, false
 		}
 	}
 	return values, true
+}
+
+// lastBefore returns the index of the last sample before a time.
+func (d modelDevice) lastBefore(at int64) int {
+	i, _ := slices.BinarySearchFunc(d.samples, at, func(s sample, at int64) int { return cmp.Compare(s.at, at) })
+	return i - 1
+}
+
+// holdsUntil returns the earliest and the latest time at which a sample may cease to count. Before a silence it holds
+// for one interval, which is known only as well as the device keeps to it.
+func (d modelDevice) holdsUntil(i int) (earliest, latest int64) {
+	at, next := d.samples[i].at, time.Now().UnixMilli()
+	if i+1 < len(d.samples) {
+		next = d.samples[i+1].at
+	}
+	switch pause := next - at; {
+	case d.every == 0 || pause <= d.every*7/2:
+		return next, next
+	case pause <= 5*d.every+5*minuteMillis: // it may be silent by now
+		return at + d.every*9/10, next
+	}
+	return at + d.every*9/10, at + d.every*11/10
+}
+
+// A part is the value of a device in a minute, with the least and the greatest share of that minute that it covers.
+type part struct {
+	value  float64
+	shares [2]float64
+}
+
+func (d modelDevice) partOf(minute int64) part {
+	i := d.lastBefore(minute + minuteMillis)
+	from := max(d.samples[i].at, minute)
+	if before, _ := d.holdsUntil(i - 1); before >= from {
+		from = minute // it is not back from an outage
+	}
+	share := func(until int64) float64 { return float64(max(min(until, minute+minuteMillis)-from, 0)) / minuteMillis }
+	earliest, latest := d.holdsUntil(i)
+	return part{d.samples[i].value, [2]float64{share(earliest), share(latest)}}
+}
+
+// boundsOf returns the lowest and the highest result of combining some parts. Those are the same unless a share is uncertain.
+// The result only rises or only falls with each share, so it is enough to try their extremes.
+func boundsOf(how string, parts []part, byTime bool) (lowest, highest float64) {
+	if i := slices.IndexFunc(parts, func(p part) bool { return p.shares[0] != p.shares[1] }); i >= 0 {
+		least, most := slices.Clone(parts), slices.Clone(parts)
+		least[i].shares[1], most[i].shares[0] = parts[i].shares[0], parts[i].shares[1]
+		a, b := boundsOf(how, least, byTime)
+		c, d := boundsOf(how, most, byTime)
+		return min(a, c), max(b, d)
+	}
+	var values []float64
+	var integral, shares float64
+	for _, p := range parts {
+		if p.shares[0] > 0 {
+			values, integral, shares = append(values, p.value), integral+p.value*p.shares[0], shares+p.shares[0]
+		}
+	}
+	switch {
+	case byTime && how == Sum:
+		return integral, integral
+	case byTime && how == Mean:
+		return integral / shares, integral / shares
+	}
+	return plainCombination(how, values), plainCombination(how, values)
 }
 
 // randomPowerFleet has uneven rhythms, four units, outages, and devices that have stopped.
@@ -125,20 +175,25 @@ func TestCombinedValuesAgainstAReference(t *testing.T) {
 		for _, how := range []string{Sum, Mean, Min, Max, Count} {
 			p := power(KindSeries, how)
 			p.Unit = "W"
-			line, compared := w.show(p).Lines[0], 0
+			line, exact := w.show(p).Lines[0], 0
 			w.equal(line.Points[0].At().Equal(w.start), "true")
 			for _, point := range line.Points {
-				if values, sure := valuesBefore(fleet, point.Time+minuteMillis, true); sure {
-					if fleet[5].every == 0 && (how == Min || how == Max) {
-						earlier, _ := valuesBefore(fleet[5:6], point.Time, true)
-						values = append(values, earlier...) // a value that is sent on change held at the start of the minute
-					}
-					w.near(point.Mean(), plainCombination(how, values), seed, how, point.At().Sub(w.start))
-					compared++
+				var parts []part
+				for _, d := range fleet {
+					parts = append(parts, d.partOf(point.Time))
+				}
+				onChange := fleet[5].every == 0
+				if onChange && (how == Min || how == Max) { // its earlier value held at the start of the minute
+					parts = append(parts, fleet[5].partOf(point.Time-minuteMillis))
+				}
+				lowest, highest := boundsOf(how, parts, !onChange)
+				w.near(point.Mean(), min(max(point.Mean(), lowest), highest), seed, how, point.At().Sub(w.start))
+				if lowest == highest {
+					exact++
 				}
 			}
-			w.equal(compared > 100, "true")
-			if values, sure := valuesBefore(fleet, line.Last.Time+1, false); sure {
+			w.equal(exact > 100, "true")
+			if values, sure := valuesBefore(fleet, line.Last.Time+1); sure {
 				w.near(line.Last.Mean(), plainCombination(how, values), seed, how, "latest")
 			}
 		}
