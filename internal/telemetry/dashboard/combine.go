@@ -51,16 +51,30 @@ const maxRanked = 100
 
 // A summary is the latest readings of one channel of many devices.
 type summary struct {
-	total                  // of the numbers of those that still report
-	devices      int       // that have the channel
-	texts        int       // of those, whose latest reading is no number
-	first        tsdb.Name // by source
+	total                    // of the numbers of those that still report
+	devices      int         // that have the channel
+	texts        int         // of those, whose latest reading is no number
+	firsts       []tsdb.Name // by source; up to describedDevices
 	newest       int64
 	descriptions []figure.Description // the different ones that are stated for the devices
 	top, bottom  []tsdb.Latest        // the best first
 	ownUnits     map[string]bool      // that the devices with numbers have
 
 	laterChange *history.UnitChange // one of the numbers is from before it; or nil
+}
+
+// describedDevices is from how many devices the kind of a combined line is assumed.
+const describedDevices = 7
+
+// addName keeps the name of a device if it is among the first.
+func (s *summary) addName(name tsdb.Name) {
+	i := len(s.firsts)
+	for i > 0 && name.Source < s.firsts[i-1].Source {
+		i--
+	}
+	if i < describedDevices {
+		s.firsts = slices.Insert(s.firsts[:min(len(s.firsts), describedDevices-1)], i, name)
+	}
 }
 
 // add counts a device that is not silent.

@@ -117,7 +117,6 @@ func (s *combinedSeries) add(line *Line, step int, f *figure.Figure) {
 // fill gives a line its points, and returns the largest number of devices that any of them lacks. After a device has gone silent, the line
 // continues only with a new reading. So an outage of all devices shows as a gap, and not as a sum that falls device by device.
 func (s *combinedSeries) fill(line *Line) (lacking int) {
-	line.MaxGap = s.Length.Milliseconds() * 3 / 2
 	previous, devices := s.totals[0].count, line.combined.devices-line.combined.texts
 	for i := range s.totals {
 		t, byTime := &s.totals[i], &s.byTime[i]

@@ -33,6 +33,7 @@ type fleetChannel struct {
 	isLarge   bool                     // the source has more than MaxDevices
 	now       int64
 	pasts     map[pastKey]*combinedSeries // those that have been read
+	assumed   reading.Kind                // "" until it is needed
 }
 
 // fleetChannelOf reads the latest values of a source. found holds the source's first devices. Panels share the result.
@@ -72,7 +73,7 @@ func (f *fleetChannel) conversion(own string) (c unit.Conversion) {
 
 // inOneUnit returns f with all numbers in the unit that a panel shows them in. If they do not convert, it notes that and returns nil.
 func (f *fleetChannel) inOneUnit(ctx context.Context, c *Content, units *unitChoice) (*fleetChannel, error) {
-	first := f.units.Of(f.first.Source)
+	first := f.units.Of(f.firsts[0].Source)
 	target := units.target(f.channel, first)
 	changes := false
 	for _, own := range slices.Sorted(maps.Keys(f.ownUnits)) {
@@ -117,8 +118,11 @@ func (l *loader) fleetWithReadings(ctx context.Context, c *Content, source Panel
 	if err != nil {
 		return nil, first, err
 	}
-	first, ok := f.fleet.Channel(f.first)
-	if f.devices == 0 || !ok {
+	var ok bool
+	if f.devices > 0 {
+		first, ok = f.fleet.Channel(f.firsts[0])
+	}
+	if !ok {
 		c.note("no readings of %s yet", reading.QuoteChannel(source.Channel))
 		return nil, first, nil
 	}

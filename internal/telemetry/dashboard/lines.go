@@ -42,7 +42,6 @@ type Line struct {
 	Description figure.Description
 	Steps       Steps
 	Stepped     bool    // each point's value holds until the next
-	MaxGap      int64   // points that are more milliseconds apart have no readings between them
 	States      []State // of a timeline
 	Peaks       bool    // some Points have the extreme of their step as their mean; see showBreaches
 
@@ -56,6 +55,9 @@ type Line struct {
 	resolution time.Duration // of the shorter steps that its points are made from, if they are
 	stretches  []stretch     // of a timeline that is downloaded
 	final      stretch       // the end of its last state, even if stretches has no room for that
+
+	// joined has the milliseconds since the point before, by the time of each point up to which the value is known without a break.
+	joined map[int64]int64
 
 	hasGaps     bool // it adds up amounts, and some are missing
 	weighted    bool // its points are time-weighted averages
@@ -251,6 +253,24 @@ func nameLines(lines []Line) {
 // statement returns what is stated about how long the channel's readings hold.
 func (v Value) statement() rhythm.Statement {
 	return figure.Stated(v.own.Meaning, v.own.Unit).Statement()
+}
+
+// FollowsGap reports whether the line is interrupted before one of its points.
+func (l Line) FollowsGap(i int) bool {
+	if i == 0 {
+		return false
+	}
+	at := l.Points[i].Time
+	return l.joined[at] == 0 && at-l.Points[i-1].Time > l.Steps.Length.Milliseconds()*3/2 // a day or a month may be longer than usual
+}
+
+// MaxGap returns for how many milliseconds the last point may be joined to a later reading.
+func (l Line) MaxGap() int64 {
+	longest := l.Steps.Length.Milliseconds()
+	for _, length := range l.joined {
+		longest = max(longest, length)
+	}
+	return longest * 3 / 2
 }
 
 // IsSums reports whether the points are sums of their steps, which no single reading continues.

@@ -86,7 +86,47 @@ func TestOutagesAreGaps(t *testing.T) {
 		w.record("cold-3", "celsius", 45*i, 4)
 	}
 	lines := w.show(panelOf(KindSeries, allFridges)).Lines
-	w.equal([]int64{lines[0].MaxGap / 60_000, lines[1].MaxGap / 60_000}, "[1 67]")
+	w.equal([]int64{lines[0].MaxGap() / 60_000, lines[1].MaxGap() / 60_000}, "[1 67]")
+	w.equal([]any{w.gapEnds(lines[0]), w.gapEnds(lines[1])}, "[[100] []]")
+}
+
+// gapEnds returns the minutes at which a line continues after a gap.
+func (w *world) gapEnds(line Line) (minutes []float64) {
+	for i, p := range line.Points {
+		if line.FollowsGap(i) {
+			minutes = append(minutes, p.At().Sub(w.start).Minutes())
+		}
+	}
+	return minutes
+}
+
+func TestASlowRhythmHidesNoShorterOutage(t *testing.T) {
+	w := newWorld(t)
+	for i := range 6 {
+		w.record("cold-2", "celsius", 45*i, 4)
+	}
+	steady := slices.Repeat([]any{4}, 40)
+	w.record("cold-2", "celsius", 270, steady...)
+	w.record("cold-2", "celsius", 340, steady...)
+	w.equal(w.gapEnds(w.show(panelOf(KindSeries, allFridges)).Lines[0]), "[340]")
+}
+
+func TestACombinedLineHasTheKindOfMostDevices(t *testing.T) {
+	w := newWorld(t)
+	w.state("fridge", "energy", "kWh", "")
+	w.record("cold-10", "energy", 0, 5, 5, 5) // the first by name is idle
+	for _, id := range []string{"cold-2", "cold-3"} {
+		w.record(id, "energy", 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10)
+	}
+	sum := panelOf(KindSeries, PanelSource{Channel: "energy", Combine: Sum})
+	w.equal(w.show(sum).Lines[0].Description.String(), "counter (assumed)")
+
+	// What another type states goes before any assumption.
+	w.record("cold-10", "power", 0, 5, 6)
+	w.meter("meter", "", 1, 2)
+	amounts := map[string]history.Display{"power": {Meaning: &reading.Meaning{Kind: reading.KindAmount}}}
+	require.OK(t, w.History.SetTypeDisplays(t.Context(), w.owner, w.org, "meter", amounts))
+	w.equal(w.show(power(KindSeries, Sum)).Lines[0].IsSums(), "true")
 }
 
 func TestCombining(t *testing.T) {

@@ -1,11 +1,13 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/telemetry/figure"
+	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -85,7 +87,6 @@ func (l *loader) fillFromShorterSteps(ctx context.Context, c *Content, line *Lin
 		}
 		line.Covered[n-1] += short.Covered[i] * l.elapsed(short.Steps, p.Time) / l.elapsed(line.Steps, at)
 	}
-	line.MaxGap = line.Steps.Length.Milliseconds() * 3 / 2
 	c.showBreaches(line)
 	return nil
 }
@@ -163,17 +164,46 @@ func (l *Line) pointOf(f *figure.Figure) (tsdb.Point, bool) {
 
 func number(v float64) tsdb.Point { return tsdb.Point{Sum: v, Min: v, Max: v, Count: 1} }
 
-// describe gives a line its Description. A combined line has the kind of its first device, and shows changes if any type states those.
+// describe gives a line its Description. A combined line shows changes if any type states those.
 func (l *Line) describe(ctx context.Context) (err error) {
-	l.Description, err = figure.Describe(ctx, l.channel, l.own)
-	if l.combined == nil {
+	f := l.combined
+	if f == nil {
+		l.Description, err = figure.Describe(ctx, l.channel, l.own)
 		return err
 	}
-	l.Description.Reports, l.Description.ReportsAssumed = "", false
-	if slices.ContainsFunc(l.combined.descriptions, figure.Description.IsOnChange) {
+	l.Description = figure.Stated(l.own.Meaning, l.own.Unit)
+	l.Description.Reports = ""
+	if slices.ContainsFunc(f.descriptions, figure.Description.IsOnChange) {
 		l.Description.Reports = reading.OnChange
 	}
+	for _, d := range f.descriptions {
+		l.Description.Kind = cmp.Or(l.Description.Kind, d.Kind)
+	}
+	if l.Description.Kind == "" {
+		l.Description.KindAssumed = true
+		l.Description.Kind, err = f.assumeKind(ctx, l.own)
+	}
 	return err
+}
+
+// assumeKind returns the kind that is assumed for most of the fleet's first devices. Panels share the result.
+func (f *fleetChannel) assumeKind(ctx context.Context, display history.Display) (reading.Kind, error) {
+	if f.assumed != "" {
+		return f.assumed, nil
+	}
+	votes := map[reading.Kind]int{}
+	for _, name := range f.firsts {
+		c, _ := f.fleet.Channel(name) // the fleet has named it
+		d, err := figure.Describe(ctx, c, display)
+		if err != nil {
+			return "", err
+		}
+		votes[d.Kind]++
+	}
+	// A tie goes to the earlier kind: an idle counter looks like a measurement, and an idle measurement like a state.
+	candidates := []reading.Kind{reading.KindCounter, reading.KindNumber, reading.KindState, reading.KindText}
+	f.assumed = slices.MaxFunc(candidates, func(a, b reading.Kind) int { return votes[a] - votes[b] })
+	return f.assumed, nil
 }
 
 // fillPoints reads the line of one device.
@@ -184,7 +214,7 @@ func (l *loader) fillPoints(ctx context.Context, c *Content, line *Line) error {
 	if err != nil {
 		return err
 	}
-	line.MaxGap = line.Steps.Length.Milliseconds() * 3 / 2 // a day or a month may be longer than usual
+	line.joined = map[int64]int64{}
 	var estimated bool
 	var coveredFrom, coveredTo int64 // the latest steps in a row that have a value
 	r.Each(points, func(f *figure.Figure) {
@@ -198,7 +228,7 @@ func (l *loader) fillPoints(ctx context.Context, c *Content, line *Line) error {
 			return
 		}
 		if n := len(line.Points); n > 0 && line.Points[n-1].Time >= coveredFrom {
-			line.MaxGap = max(line.MaxGap, (f.From-line.Points[n-1].Time)*3/2)
+			line.joined[f.From] = f.From - line.Points[n-1].Time
 		}
 		line.addPoint(f.From, p, f.Covered)
 		estimated = estimated || line.perStep == lastNumber && f.LastEstimated

@@ -73,7 +73,7 @@ func (f *fleetChannel) summarise(ctx context.Context) (*summary, error) {
 	}
 	if len(descriptions) == 0 && s.devices > 0 {
 		// Every latest reading is a text, but the past may hold numbers.
-		descriptions = append(descriptions, f.stated(s.first.Source))
+		descriptions = append(descriptions, f.stated(s.firsts[0].Source))
 	}
 	s.descriptions = descriptions
 	s.top, s.bottom = best(s.top, -1), best(s.bottom, 1)
@@ -114,9 +114,7 @@ func (f *fleetChannel) summariseThose(ctx context.Context, counts func(*tsdb.Lat
 		for i := range some {
 			l := &some[i]
 			s.devices++
-			if s.devices == 1 || l.Source < s.first.Source {
-				s.first = l.Name
-			}
+			s.addName(l.Name)
 			s.newest = max(s.newest, l.Last.Time)
 			own := f.units.Of(l.Source)
 			if l.Last.Text == "" {

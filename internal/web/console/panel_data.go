@@ -47,7 +47,7 @@ type plotLine struct {
 func (p panel) Plot() (string, error) {
 	data := plotData{Lines: []plotLine{}, Min: p.Min, Max: p.Max, Thresholds: p.Thresholds}
 	for _, line := range p.Lines {
-		x := plotLine{Name: line.Name, Unit: line.Display.Unit, Decimals: line.Display.Decimals, MaxGap: line.MaxGap}
+		x := plotLine{Name: line.Name, Unit: line.Display.Unit, Decimals: line.Display.Decimals, MaxGap: line.MaxGap()}
 		x.Stepped, x.Live = line.Stepped, !line.IsSums() && p.Step == ""
 		if !line.OtherUnit {
 			data.Unit = &line.Display.Unit
@@ -59,7 +59,7 @@ func (p panel) Plot() (string, error) {
 			}
 		}
 		for i, point := range line.Points {
-			if i > 0 && point.Time-line.Points[i-1].Time > line.MaxGap {
+			if line.FollowsGap(i) {
 				add(line.Points[i-1].Time+line.Steps.Length.Milliseconds(), nil, nil, nil)
 			}
 			add(point.Time, finite(point.Mean()), finite(point.Min), finite(point.Max))

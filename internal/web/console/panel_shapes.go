@@ -144,8 +144,8 @@ func (p panel) Sparkline(line dashboard.Line) sparkline {
 	times := scale{float64(p.Board.From), float64(p.Board.To)}
 	var stroke, area strings.Builder
 	for rest := line.Points; len(rest) > 0; {
-		n := 1
-		for n < len(rest) && rest[n].Time-rest[n-1].Time <= line.MaxGap {
+		n, done := 1, len(line.Points)-len(rest)
+		for n < len(rest) && !line.FollowsGap(done+n) {
 			n++
 		}
 		var corners strings.Builder
