@@ -172,6 +172,21 @@ func TestPostgresReadings(t *testing.T) {
 	db.wantColumn(`SELECT last_offset::text FROM "Plant".keepmq_routes`, "3")
 }
 
+func TestPostgresReadingsKeepTheirSpelling(t *testing.T) {
+	testtier.Mark(t, testtier.Slow)
+	t.Parallel()
+	db := newDatabase(t)
+	db.config.Options.Layout = destination.Readings
+	var values []reading.Value
+	for _, text := range []string{"1.10", "01234", "2.5"} {
+		number, residue, _, _ := reading.ParseSpelled(text)
+		values = append(values, reading.Value{Channel: "a" + text, Time: 1_700_000_000_000, Number: number, Residue: residue})
+	}
+	db.deliver(nil, withReadings(1, values...))
+	db.deliver(nil, withReadings(4, values...)) // the same device again: repeats are still found
+	db.wantColumn(`SELECT concat_ws('|', value, text, digits) FROM readings ORDER BY value`, "1.1|1.10", "2.5", "1234|01234")
+}
+
 // PostgreSQL has no NUL in texts, which devices pad with it: https://github.com/influxdata/telegraf/issues/12983
 func TestPostgresReadingsWithNUL(t *testing.T) {
 	testtier.Mark(t, testtier.Slow)

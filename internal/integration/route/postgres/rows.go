@@ -111,11 +111,12 @@ func numberValue(b []byte, r *row) []byte {
 	return strconv.AppendFloat(b, r.reading.Number, 'f', -1, 64)
 }
 
+// textValue gives a text, or a number as it was sent if the column value loses its spelling, as for 1.10 or 01234.
 func textValue(b []byte, r *row) []byte {
-	if r.reading.Text == "" {
+	if r.reading.Text == "" && !reading.IsSpelled(r.reading.Number, r.reading.Residue) {
 		return nil
 	}
-	return append(b, reading.PlainText(r.reading.Text)...)
+	return append(b, r.reading.String()...)
 }
 
 func exactDigits(b []byte, r *row) []byte {
