@@ -46,6 +46,9 @@ func encodeEvent(source string, fields map[string]plant.Field) ([]byte, error) {
 	meta := history.Meta{Units: map[string]string{}, Earlier: map[string]time.Duration{}}
 	for name, f := range fields {
 		m[name] = f.Value
+		if f.Spelling != "" {
+			m[name] = f.Spelling // the history reads it as a number, and keeps its spelling
+		}
 		if text, ok := f.Value.(string); ok && !history.StaysText(text) {
 			meta.Texts = append(meta.Texts, name)
 		}

@@ -155,6 +155,19 @@ func sampleValue(v any, asText bool) any {
 	return v
 }
 
+// spellingOf returns the Spelling of a plan.Sample. As in the history, a number has one only if it is in quotes, or is the whole payload.
+func (p payload) spellingOf(path string) string {
+	text, _ := p.values[path].(string)
+	if bare, ok := p.values[path].(json.Number); ok && path == "" {
+		text = string(bare)
+	}
+	number, residue, _, _ := reading.ParseSpelled(text)
+	if !reading.IsSpelled(number, residue) || !reading.NumberInText(text) {
+		return ""
+	}
+	return text
+}
+
 // numberOf returns a number with all its digits. An integer that is too long for that
 // is treated as an identifier, and stays a text.
 func numberOf(text string) any {

@@ -114,6 +114,9 @@ func (p *points) receive(name string, body []byte, retained bool, now time.Time)
 				x.Member += "." + strings.TrimPrefix(path, point.Field+".")
 			}
 			x.Value = sampleValue(content.values[path], point.Type == "string")
+			if _, isNumber := plan.Float(x.Value); isNumber {
+				x.Spelling = content.spellingOf(path)
+			}
 			x.Unrecorded = retained && at.IsZero()
 			if x.Value != nil {
 				x.Warning = warning

@@ -156,3 +156,15 @@ func TestSubscriptionsAreDisjoint(t *testing.T) {
 		}
 	}
 }
+
+func TestNumbersKeepTheirSpelling(t *testing.T) {
+	for payload, want := range map[string]string{
+		`{"v": "1.10"}`: "1.10", `{"v": "01234"}`: "01234", "1.10": "1.10", "007": "007",
+		`{"v": 1.10}`: "", `{"v": "1.5"}`: "", `{"v": "eco"}`: "", `{"v": ""}`: "", `{"v": true}`: "",
+	} {
+		samples := pointsOf(t, "", "{name: p, topic: t}").receive("t", []byte(payload), false, arrived)
+		if len(samples) != 1 || samples[0].Spelling != want {
+			t.Errorf("%s gives %+v, want the spelling %q", payload, samples, want)
+		}
+	}
+}

@@ -18,6 +18,8 @@ type Sample struct {
 	// Value is a bool, a string, or an unscaled float64, int64 or uint64. It is nil if
 	// there is none, which leaves a gap.
 	Value any
+	// Spelling is a number as the machine wrote it, if Value loses that, as for "1.10" or "01234".
+	Spelling string
 	// Exponent is a power of ten that the machine gave with a number, as SunSpec does.
 	Exponent int
 	// Unrecorded marks a Value that shows that the point is configured correctly, but

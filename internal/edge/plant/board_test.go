@@ -168,3 +168,13 @@ func TestRenamedSourceKeepsItsHealth(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestOnlyAnUnchangedNumberKeepsItsSpelling(t *testing.T) {
+	sent := plan.Sample{Value: 1.1, Spelling: "1.10"}
+	for point, want := range map[string]string{"{name: a, topic: a}": "1.10", "{name: a, topic: a, scale: 10}": ""} {
+		p, c := &newBench(t, point).boards[0].source.Points[0], &channel{}
+		if f, ok := c.record(p, time.Hour, c.convert(p, sent), time.Now()); !ok || f.Spelling != want {
+			t.Errorf("%s records %+v, want the spelling %q", point, f, want)
+		}
+	}
+}

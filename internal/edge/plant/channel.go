@@ -63,6 +63,9 @@ func (c *channel) convert(p *plan.Point, x plan.Sample) plan.Sample {
 	if p.States != nil && x.Value != nil && x.Fault == "" {
 		x.Value = p.States.Name(x.Value)
 	}
+	if x.Value != raw {
+		x.Spelling = ""
+	}
 	return x
 }
 
@@ -92,7 +95,7 @@ func (c *channel) show(x plan.Sample, now time.Time) {
 
 // record decides whether a good value goes into the history, and at what time.
 func (c *channel) record(p *plan.Point, heartbeat time.Duration, x plan.Sample, now time.Time) (f Field, ok bool) {
-	f = Field{Value: x.Value, Time: c.timeOf(x, now)}
+	f = Field{Value: x.Value, Spelling: x.Spelling, Time: c.timeOf(x, now)}
 	late := !x.Time.IsZero() && f.Time.Before(c.keptAt)
 	repeated := !x.Time.IsZero() && x.Time.Equal(c.given) && x.Value == c.kept
 	// A driver's own heartbeat may come a little early.

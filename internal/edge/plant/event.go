@@ -13,9 +13,10 @@ type Event struct {
 
 // A Field is one value to record.
 type Field struct {
-	Value any // a bool, a string, a float64, an int64 or a uint64
-	Time  time.Time
-	Unit  string // set with a channel's first value, and then once an hour
+	Value    any    // a bool, a string, a float64, an int64 or a uint64
+	Spelling string // as in plan.Sample
+	Time     time.Time
+	Unit     string // set with a channel's first value, and then once an hour
 }
 
 // A Keep stores an event.
