@@ -136,7 +136,7 @@ func typeChannel(e *env) *cobra.Command {
 		c.Flags().String(flag.name, "", flag.usage)
 	}
 	c.Flags().StringVar(&f.formula, "formula", "", "compute it from other channels and the metadata, as in p1 + p2")
-	c.Flags().StringVar(&f.maxAge, "max-age", "", "how old the formula's inputs may be (default: four of their --reports, or 20m)")
+	c.Flags().StringVar(&f.maxAge, "max-age", "", "how old the formula's inputs may be (default: until their device is silent; without --reports, 20m at least)")
 	c.Flags().StringVar(&f.past, "past", "", "readings and limits from before a change of unit or scale: convert them, same if they were right all along, or undo a convert")
 	c.Flags().Var(&f.changedAt, "changed-at", "when the devices changed to this unit, if that was earlier: a time or a date")
 	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask before --replace")
