@@ -99,7 +99,7 @@ func TestRoutesGetTheReadingsOfTheHistory(t *testing.T) {
 	d := newRouteFixture(t, filepath.Join(t.TempDir(), "data"))
 	d.Typed("type create meter --events site/+/{device}", "")
 	d.Typed("type channel meter half --formula power/2 --unit kW", "")
-	d.createReadingsRoute("both", "--from site/#")
+	d.createReadingsRoute("whole", "--from site/#")
 	d.createReadingsRoute("yard", "--from site/yard/#")
 	d.sendTo("site/hall/a", `{"power": "900 W"}`)
 	d.sendTo("site/yard/a", `{"power": "2 kW"}`)
@@ -108,7 +108,7 @@ func TestRoutesGetTheReadingsOfTheHistory(t *testing.T) {
 	d.sendTo("site/hall/b", `{"mac": "aa", "celsius": 21}`)
 	d.sendTo("site/hall/b", `{"mac": "bb", "celsius": -18}`)
 	d.awaitNumbers("yard", "power[topic=yard]=2", "power[topic=yard]=0.5")
-	d.awaitNumbers("both", "power=900", "half=0.45", "power[topic=yard]=2", "power=1200", "half=0.6", "power[topic=yard]=0.5",
+	d.awaitNumbers("whole", "power=900", "half=0.45", "power[topic=yard]=2", "power=1200", "half=0.6", "power[topic=yard]=0.5",
 		"celsius=21", "celsius[mac=bb]=-18")
 }
 
