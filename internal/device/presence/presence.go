@@ -5,7 +5,7 @@
 // a connect next to nothing. What it says is up to some seconds old, and a crash can
 // lose as much of it, or 30 seconds of the reports through other clients: who must know at
 // once listens to the messages about connections.
-// It keeps the last lines about each client and no history beyond that.
+// It keeps the last lines about each client and the outages of devices.
 package presence
 
 import (

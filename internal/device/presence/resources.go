@@ -12,7 +12,7 @@ import (
 var Resources = []resource.Resource{{
 	Name:   "connection state",
 	Routes: "org/devices/*/*/connection watson/clientconnectionstates watson/logs/connection watson/usage",
-	Tables: resource.Tables{Device: "last_report", Org: "client_state usage_day",
+	Tables: resource.Tables{Device: "last_report outage", Org: "client_state usage_day",
 		Large: map[string]string{"client_state": "client"}},
 	DeviceRows: []resource.DeviceRows{
 		{Table: "client_state", Erase: eraseState},

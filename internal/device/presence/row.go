@@ -21,11 +21,12 @@ type storedRow struct {
 	found                   bool   // there is a row, and it is not about a deleted device of that name
 	online                  bool
 	connected, disconnected int64
-	log                     string
+	cause, log              string
 }
 
 const (
-	rowColumns = `c.client IS NOT NULL, COALESCE(c.connected, FALSE), COALESCE(c.connected_at, 0), COALESCE(c.disconnected_at, 0), COALESCE(c.log, '')`
+	rowColumns = `c.client IS NOT NULL, COALESCE(c.connected, FALSE), COALESCE(c.connected_at, 0), COALESCE(c.disconnected_at, 0),
+		COALESCE(c.cause, ''), COALESCE(c.log, '')`
 
 	selectDeviceRow = `SELECT d.uid, ` + rowColumns + records.FromAllDevices + `
 		LEFT JOIN client_state c ON c.org = d.org AND c.client = $2 AND c.uid = d.uid WHERE d.org = $1 AND d.type = $3 AND d.id = $4`
@@ -43,7 +44,7 @@ func readRow(ctx context.Context, tx *store.Tx, k key, who auth.Principal) (r st
 		typ, id := who.TypeAndID()
 		q, args = selectDeviceRow, append(args, typ, id)
 	}
-	err = tx.QueryRowContext(ctx, q, args...).Scan(&r.uid, &r.found, &r.online, &r.connected, &r.disconnected, &r.log)
+	err = tx.QueryRowContext(ctx, q, args...).Scan(&r.uid, &r.found, &r.online, &r.connected, &r.disconnected, &r.cause, &r.log)
 	return r, err
 }
 
@@ -55,6 +56,11 @@ func write(ctx context.Context, tx *store.Tx, k key, n *news) error {
 	}
 	if err != nil {
 		return errs.While("read state of client", err)
+	}
+	if n.Who.Kind != auth.Application {
+		if err := writeOutages(ctx, tx, n, old); err != nil {
+			return errs.While("write outage of device", err)
+		}
 	}
 	log := packLog(append(readLog(n.log), readLog(old.log)...))
 	args := []any{k.org, k.client, cmp.Or(n.connected, old.connected), cmp.Or(n.disconnected, old.disconnected),

@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/require"
+	"github.com/keepmq/keepmq/internal/device/presence"
+	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/figure"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
@@ -361,5 +364,43 @@ func TestACorrectedAmountReplacesTheFirst(t *testing.T) {
 		c := w.during(judged, Panel{Kind: KindConsumption, Step: Day, Sources: []PanelSource{{Channel: "kwh"}}})
 		w.equal([]any{c.Consumption.Sum.Amounts, c.PastNotes}, "[[23.875 24 24] []]")
 		require.OK(t, w.History.Store.Flush(t.Context(), w.org))
+	}
+}
+
+// An outage that begins while a device is quiet leaves no trace in its readings. Its connection shows it.
+func TestPresenceShowsTheOutagesOfAQuietDevice(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(4) {
+		w, random := newWorld(t), rand.New(rand.NewPCG(135, seed))
+		p, name := pump(random), tsdb.Name{Source: "fridge:cold-2", Channel: "power"}
+		outage := [2]int{daySeconds + random.IntN(daySeconds)}
+		for p[outage[0]] != 0 {
+			outage[0]++
+		}
+		outage[1] = outage[0] + daySeconds/2
+		for p[outage[1]] != 0 {
+			outage[1]++
+		}
+		w.report(random, name, p, onChange(1), outage)
+
+		now := simulationStart
+		connections := presence.New(presence.Config{DB: w.History.DB, Log: w.History.Log, Now: func() time.Time { return now }})
+		device := auth.Principal{Org: w.org, Kind: auth.Device, ID: name.Source}
+		const awake = 4 * daySeconds // from then on it connects only to report, which is no outage
+		for i, second := range []int{0, outage[0], outage[1], awake, awake + 10, awake + 20} {
+			now = simulationStart.Add(time.Duration(second) * time.Second)
+			connections.Note(presence.Event{Who: device, Client: "pump", Connected: i%2 == 0, Cause: presence.ByNetwork})
+			require.OK(t, connections.Write(t.Context()))
+		}
+		all := require.Value(presence.ReadOutages(t.Context(), w.History.DB, w.org, records.DeviceName{}, 0, w.Now().UnixMilli(), w.Now()))
+		if len(all) != 1 {
+			t.Fatalf("the outages are %v", all)
+		}
+
+		v := verdict{t: t, story: fmt.Sprint("seed ", seed), truth: p.mean, resolution: func(int) float64 { return 1e-6 }}
+		v.figures = func(step string) map[string]claims { return w.averages(name, step) }
+		if sure := v.check(); sure < 0.7 {
+			t.Errorf("seed %d: only %.0f%% of the figures carry no doubt", seed, 100*sure)
+		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/iam/devices"
+	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -90,7 +91,10 @@ func (f Fleet) Latest(ctx context.Context, channel string, fn func([]tsdb.Latest
 }
 
 // Scan is tsdb.Store.Scan for the fleet.
-func (f Fleet) Scan(ctx context.Context, r tsdb.Range, fn func(tsdb.Name, []tsdb.Point) error) error {
+func (f Fleet) Scan(ctx context.Context, r tsdb.Range, fn func(tsdb.Name, []tsdb.Point) error) (err error) {
+	if r.Grid, err = f.r.withOutages(ctx, r.Grid, records.DeviceName{}, r.From, r.To); err != nil {
+		return err
+	}
 	if f.few != nil {
 		return tsdb.ScanOf(ctx, f.r.store(), f.r.org, f.few, r, fn)
 	}

@@ -39,6 +39,11 @@ func (c Channel) Query(ctx context.Context, from, to time.Time, step time.Durati
 
 // Aggregate is tsdb.View.Aggregate, for a caller whose grid and period make at most MaxPoints.
 func (c Channel) Aggregate(ctx context.Context, from, to int64, grid tsdb.Grid) (all []tsdb.Point, err error) {
+	if device, isDevice := c.Owner().Device(); isDevice {
+		if grid, err = c.r.withOutages(ctx, grid, device, from, to); err != nil {
+			return nil, err
+		}
+	}
 	err = c.Read(ctx, func(v tsdb.View) (err error) {
 		all, err = v.Aggregate(from, to, grid, MaxPoints)
 		return err

@@ -1,6 +1,7 @@
 package tsdb
 
 import (
+	"cmp"
 	"math"
 	"math/bits"
 	"slices"
@@ -34,6 +35,8 @@ type Weighing struct {
 	Detail int64
 	// Dense also asks for the periods that only lie between two ordinary reports. Those in which a device is quiet on purpose always come.
 	Dense bool
+	// Outages has, by source and in order, when devices are known to have been away. One that is quiet on purpose has no value then.
+	Outages map[string][]Span `cbor:",omitempty"`
 }
 
 // WeightSlots is the number of equal parts of a period that Weight.Slots has.
@@ -218,8 +221,27 @@ func (w *weigher) integrate(end int) {
 		if h.Habit == rhythm.OnTimer && (!h.Rest || h.Grace >= h.Interval/2) {
 			w.noteTimer(r.at, h.Interval)
 		}
-		w.hold(r.lastAt, until, r.last, false, h.IsQuiet() || w.Stated.Amounts && h.Habit != rhythm.OnTimer)
+		if h.IsQuiet() || w.Stated.Amounts && h.Habit != rhythm.OnTimer {
+			w.holdQuietly(r.lastAt, until, r.last)
+			continue
+		}
+		w.hold(r.lastAt, until, r.last, false, false)
 	}
+}
+
+// holdQuietly adds the value of a reading at from, after which the device is quiet on purpose. It leaves out the outages that begin
+// after the reading. One that has a reading within it says nothing, since the device has evidently gone on measuring.
+func (w *weigher) holdQuietly(from, to int64, value float64) {
+	outages := w.Outages[w.a.v.Source]
+	first, _ := slices.BinarySearchFunc(outages, from, func(o Span, at int64) int { return cmp.Compare(o.From, at) })
+	for _, o := range outages[first:] {
+		if o.From >= to {
+			break
+		}
+		w.hold(from, o.From, value, false, true)
+		from = o.To
+	}
+	w.hold(from, to, value, false, true)
 }
 
 // noteTimer records the interval of the timer that has sent a reading.
