@@ -38,14 +38,19 @@ func (c Channel) Query(ctx context.Context, from, to time.Time, step time.Durati
 }
 
 // Aggregate is tsdb.View.Aggregate, for a caller whose grid and period make at most MaxPoints.
-func (c Channel) Aggregate(ctx context.Context, from, to int64, grid tsdb.Grid) (all []tsdb.Point, err error) {
+func (c Channel) Aggregate(ctx context.Context, from, to int64, grid tsdb.Grid) ([]tsdb.Point, error) {
+	return c.AggregateUpTo(ctx, from, to, grid, MaxPoints)
+}
+
+// AggregateUpTo is tsdb.View.Aggregate.
+func (c Channel) AggregateUpTo(ctx context.Context, from, to int64, grid tsdb.Grid, limit int) (all []tsdb.Point, err error) {
 	if device, isDevice := c.Owner().Device(); isDevice {
 		if grid, err = c.r.withOutages(ctx, grid, device, from, to); err != nil {
 			return nil, err
 		}
 	}
 	err = c.Read(ctx, func(v tsdb.View) (err error) {
-		all, err = v.Aggregate(from, to, grid, MaxPoints)
+		all, err = v.Aggregate(from, to, grid, limit)
 		return err
 	})
 	return all, err
@@ -78,15 +83,26 @@ func ErrTooManyPoints() error {
 	return errs.E(errs.Invalid, "the answer has more than %d points; choose a larger step or a shorter period, or export the readings", MaxPoints)
 }
 
-// IsCounter reports whether the type of the channel's device states that it is a counter.
-func (c Channel) IsCounter(ctx context.Context) (bool, error) {
+// Meaning returns what the type of the channel's device states about it, or nil. Do not modify it.
+func (c Channel) Meaning(ctx context.Context) (*reading.Meaning, error) {
 	all, err := c.r.s.Meanings(ctx, c.r.org)
 	device, isDevice := c.Owner().Device()
 	if err != nil || !isDevice {
-		return false, err
+		return nil, err
 	}
-	m := all[device.Type].Of(c.Channel)
-	return m != nil && m.Kind == reading.KindCounter, nil
+	return all[device.Type].Of(c.Channel), nil
+}
+
+// MeaningsOf returns what each type states about a channel, if it states anything. It is for planning a query, and must not be shown.
+func (r *Reader) MeaningsOf(ctx context.Context, channel string) (map[string]*reading.Meaning, error) {
+	all, err := r.s.Meanings(ctx, r.org)
+	byType := map[string]*reading.Meaning{}
+	for typ, meanings := range all {
+		if m := meanings.Of(channel); m != nil {
+			byType[typ] = m
+		}
+	}
+	return byType, err
 }
 
 // Display is Reader.Displays for one channel.

@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -69,6 +70,9 @@ func TestComparisonsFilterTheReadingsOfLongSteps(t *testing.T) {
 				got, warnings := samplesOf(t, f.ask(org, fromMidnight(c.query, hour, steps)))
 				if stored.seconds > 1 && slices.Contains(warnings, warnInside) {
 					continue
+				}
+				if strings.HasSuffix(c.query, "and tc") { // a bare name averages by time, and the readings pause at random
+					warnings = slices.DeleteFunc(warnings, func(w string) bool { return w == warnPartial })
 				}
 				if d := difference(got, want); d != "" || len(warnings) > 0 {
 					t.Errorf("%s, stored by %d s, folding from %d series: %s %v", c.query, stored.seconds, f.manySeries, d, warnings)

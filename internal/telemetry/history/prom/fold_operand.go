@@ -3,6 +3,7 @@ package prom
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -59,30 +60,65 @@ func newOperand(engine *promql.Engine, s *source, f fold, into *groups) *operand
 	return o
 }
 
-// scan reads the series of one metric.
+// scan reads the series of one metric. Types that differ in how they are averaged are read one after the other.
 func (o *operand) scan(ctx context.Context, sc scope, m metric) error {
+	how := o.s.plan.samplings[o.selector.LabelMatchers[0]]
+	meanings, err := o.s.reader.MeaningsOf(ctx, m.channel)
+	if err != nil {
+		return err
+	}
+	usual := newAverager(how, m.channel, nil, int(sc.series))
+	averagers, ofType := []averager{usual}, map[string]averager{}
+	for _, typ := range slices.Sorted(maps.Keys(meanings)) {
+		ofType[typ] = newAverager(how, m.channel, meanings[typ], int(sc.series))
+		if !slices.Contains(averagers, ofType[typ]) {
+			averagers = append(averagers, ofType[typ])
+		}
+	}
+	if len(averagers) == 1 {
+		return o.scanThose(ctx, sc, m, usual, nil)
+	}
+	for _, average := range averagers {
+		wants := func(source string) bool {
+			typ, _, _ := strings.Cut(source, ":")
+			if own, stated := ofType[typ]; stated && o.s.reader.Table.IsDevice(source) {
+				return own == average
+			}
+			return average == usual
+		}
+		if err := o.scanThose(ctx, sc, m, average, wants); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// scanThose reads the series of a metric that wants accepts, or all if that is nil.
+func (o *operand) scanThose(ctx context.Context, sc scope, m metric, average averager, wants func(source string) bool) error {
 	s := o.s
 	how := s.plan.samplings[o.selector.LabelMatchers[0]]
 	first, last := promql.FindMinMaxTime(&o.statement)
 	r := tsdb.Range{Channel: m.channel, Limit: s.budget.readings}
 	r.From, r.To, r.Grid = how.query(first, last+1)
 	r.Grid.Traced = how.isTraced()
+	r.Grid, r.Wants = average.grid(r.Grid), wants
 	how.from, how.to = r.From, r.To
 	set := m.appendLabels(make([]labels.Label, 0, 4))
 	if len(sc.ofSource) > 0 {
-		r.Wants = func(source string) bool { return ctx.Err() == nil && sc.ofSource.match(s.appendSource(set, source)) }
+		r.Wants = func(source string) bool {
+			return ctx.Err() == nil && (wants == nil || wants(source)) && sc.ofSource.match(s.appendSource(set, source))
+		}
 	}
 	out := sampler{sampling: how, warn: s.warn, room: 2 * r.Limit}
 	units, err := s.newUnitCheck(ctx, r.From)
 	if err != nil {
 		return err
 	}
-	var sampled []tsdb.Point
+	var averaged, sampled []tsdb.Point
 	addPoints := func(name tsdb.Name, points []tsdb.Point) error {
-		c, _ := sc.fleet.Channel(name) // the fleet has named it
-		points, err := followKind(ctx, how, c, points)
-		if err != nil {
-			return err
+		if average != (averager{}) {
+			averaged = average.apply(s, averaged, points)
+			points = averaged
 		}
 		out.floats = out.floats[:0]
 		sampled = how.samples(sampled, points)

@@ -95,7 +95,12 @@ func (s *source) load(ctx context.Context, from, to int64, matchers []*labels.Ma
 	}
 	var selected []promql.Series
 	for _, c := range found {
-		points, err := s.read(ctx, c.Channel, from, to, grid)
+		meaning, err := c.Meaning(ctx)
+		if err != nil {
+			return nil, err
+		}
+		average := newAverager(how, c.Name.Channel, meaning, len(found))
+		points, err := s.read(ctx, c.Channel, from, to, average.grid(grid))
 		if err != nil {
 			return nil, err
 		}
@@ -103,9 +108,7 @@ func (s *source) load(ctx context.Context, from, to int64, matchers []*labels.Ma
 		if err != nil {
 			return nil, err
 		}
-		if points, err = followKind(ctx, how, c.Channel, points); err != nil {
-			return nil, err
-		}
+		points = average.apply(s, nil, points)
 		floats, err := s.sample(how, how.samples(nil, points))
 		if err != nil {
 			return nil, err
@@ -164,24 +167,6 @@ func (u unitCheck) check(name tsdb.Name) {
 	}
 }
 
-// followKind returns the aggregates that a bare name shows of a channel. The average of a counter is a reading that it never had,
-// so a counter gets its highest reading of each step instead.
-func followKind(ctx context.Context, how sampling, c history.Channel, points []tsdb.Point) ([]tsdb.Point, error) {
-	if !how.averaged {
-		return points, nil
-	}
-	isCounter, err := c.IsCounter(ctx)
-	if err != nil || !isCounter {
-		return points, err
-	}
-	points = slices.Clone(points)
-	for i := range points {
-		p := &points[i]
-		p.Min, p.Sum = p.Max, p.Max*float64(p.Count)
-	}
-	return points, nil
-}
-
 // samplesPerRate is how many samples a rate's window gets if it cannot have all readings.
 const samplesPerRate = 100
 
@@ -224,11 +209,7 @@ func (s *source) read(ctx context.Context, c history.Channel, from, to int64, gr
 		return nil, err
 	}
 	room := min(maxSamples-s.loaded, s.budget.readings)
-	var points []tsdb.Point
-	err := c.Read(ctx, func(v tsdb.View) (err error) {
-		points, err = v.Aggregate(from, to, grid, room)
-		return err
-	})
+	points, err := c.AggregateUpTo(ctx, from, to, grid, room)
 	if err != nil {
 		return nil, err
 	}
