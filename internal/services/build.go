@@ -358,6 +358,7 @@ func (s *Set) buildRoutes(p Process) {
 			return own.Over(s.Limits.Over(quota.Defaults())), err
 		},
 	})
+	s.History.Exporters = s.Routes.WritingReadings
 	s.LocalNetworks = localnet.New(localnet.Config{DB: s.db, People: s.Registry.People, List: networks, Changed: s.Deliveries.Sync})
 	s.Forwarding = forwarding.New(forwarding.Config{
 		DB: s.db, Devices: s.Registry.Devices, Runner: s.Deliveries, Ring: s.ring, Log: s.log,

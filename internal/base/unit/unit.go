@@ -4,6 +4,7 @@ package unit
 import (
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -98,6 +99,11 @@ func IsEnergy(name string) bool { return strings.HasSuffix(definitionOf(name).qu
 // IsTemperature reports whether a unit is one whose 0 is a value like any other.
 func IsTemperature(name string) bool { return definitionOf(name).quantity == "temperature" }
 
+// IsAngle reports whether a unit is the degree of an angle.
+func IsAngle(name string) bool {
+	return slices.Contains([]string{"°", "deg", "degree", "degrees"}, name)
+}
+
 // A Conversion turns numbers in one unit into another. The zero value changes nothing.
 type Conversion struct{ from, to definition }
 
@@ -179,6 +185,9 @@ var unitsInNames = map[string]string{
 	"kwh": "kWh", "kw": "kW", "hpa": "hPa", "ppm": "ppm", "dbm": "dBm",
 }
 
+// direction finds the names of compass directions, such as wind_dir_deg and gps.heading.
+var direction = regexp.MustCompile(`(?i)(?:wind.?dir(?:ection)?|heading|azimuth)(?:.?deg(?:rees)?)?$`)
+
 // InName returns the unit that a channel's name implies, as in "motor.celsius", or "".
 func InName(channel string) string {
 	if i := strings.IndexByte(channel, '['); i > 0 && strings.HasSuffix(channel, "]") && strings.Contains(channel[i:], "=") {
@@ -186,6 +195,9 @@ func InName(channel string) string {
 	}
 	if strings.HasSuffix(channel, "bytes_per_second") {
 		return "B/s"
+	}
+	if direction.MatchString(channel) {
+		return "°"
 	}
 	lastWord := channel[strings.LastIndexAny(channel, "._/ ")+1:]
 	return unitsInNames[strings.ToLower(lastWord)]

@@ -57,8 +57,8 @@ func (c *computedState) programOf(meanings reading.TypeMeanings, typ string) *fo
 	return p
 }
 
-// withComputed adds the computed channels to the readings of a device's message. units are those that the device has named.
-func (s *stage) withComputed(o delivery.Outcome, units reading.ChannelUnits) delivery.Outcome {
+// withComputed adds the computed channels to the readings of a device's message. recorded is what the history has of the device.
+func (s *stage) withComputed(o delivery.Outcome, recorded reading.Recorded) delivery.Outcome {
 	m := &o.Message
 	if len(m.Readings) == 0 || s.plan.inbound != nil {
 		return o
@@ -74,15 +74,17 @@ func (s *stage) withComputed(o delivery.Outcome, units reading.ChannelUnits) del
 			Value: v.Number, Residue: v.Residue, Text: v.Text,
 		}
 	}
-	values, complete := s.computed.evaluate(p.WithUnits(units), event)
-	if !complete && s.computed.recorded != nil {
-		q := formula.Query{Source: m.Type + ":" + m.Device, Channels: p.Outputs(), Arrived: m.Time}
-		var err error
-		if values, err = s.computed.read(m.ID, q, event); err != nil {
-			return waiting(err)
+	for _, sensor := range append([]*formula.Program{p}, p.ForEvent(event, func() []string { return recorded.Labelled })...) {
+		values, complete := s.computed.evaluate(sensor.WithUnits(recorded.Units), event)
+		if !complete && s.computed.recorded != nil {
+			q := formula.Query{Source: m.Type + ":" + m.Device, Channels: sensor.Outputs(), Arrived: m.Time}
+			var err error
+			if values, err = s.computed.read(m.ID, q, event); err != nil {
+				return waiting(err)
+			}
 		}
+		m.Readings = append(m.Readings, values...)
 	}
-	m.Readings = append(m.Readings, values...)
 	return o
 }
 

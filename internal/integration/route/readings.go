@@ -63,20 +63,20 @@ func (s *stage) withDecoded(m destination.Message, d decoded) delivery.Outcome {
 		return notReceived
 	}
 	m.Type, m.Device, _ = strings.Cut(source, ":")
-	var units reading.ChannelUnits
+	var recorded reading.Recorded
 	for _, e := range d.events {
 		if e.Source != source { // a message has one device at its destination
 			lost += len(e.Values)
 			continue
 		}
 		var err error
-		if units, err = s.recorded.follow(s.meanings, source, &e.Event); err != nil {
+		if recorded, err = s.recorded.follow(s.meanings, source, &e.Event); err != nil {
 			return waiting(err)
 		}
 		m.Readings = append(m.Readings, e.Values...)
 	}
 	numberUntimed(m.Readings)
-	return s.withComputed(delivery.Outcome{Message: m, LostValues: lost}, units)
+	return s.withComputed(delivery.Outcome{Message: m, LostValues: lost}, recorded)
 }
 
 // numberUntimed gives each channel's readings without a time rising nanoseconds, as the history does.
@@ -169,15 +169,15 @@ func (s *stage) withReadings(m destination.Message, document []byte, facts topic
 	if m.Device != "" {
 		source = m.Type + ":" + m.Device
 	}
-	var units reading.ChannelUnits
+	var recorded reading.Recorded
 	if s.plan.inbound == nil && len(event.Values) > 0 {
 		event.From(origin)
 		var err error
-		if units, err = s.recorded.follow(s.meanings, source, &event); err != nil {
+		if recorded, err = s.recorded.follow(s.meanings, source, &event); err != nil {
 			return waiting(err)
 		}
 	}
 	m.Readings = event.Values
 	numberUntimed(m.Readings)
-	return s.withComputed(delivery.Outcome{Message: m, LostValues: lost}, units)
+	return s.withComputed(delivery.Outcome{Message: m, LostValues: lost}, recorded)
 }

@@ -50,8 +50,8 @@ func (c *recordedState) beginBatch(ask func(reading.RecordedQuery) (reading.Reco
 	c.number++
 }
 
-// follow gives an event the labels and the units that it has in the history, and returns the units of its source.
-func (c *recordedState) follow(meanings reading.TypeMeanings, source string, e *reading.Event) (reading.ChannelUnits, error) {
+// follow gives an event the labels and the units that it has in the history, and returns those of its source.
+func (c *recordedState) follow(meanings reading.TypeMeanings, source string, e *reading.Event) (reading.Recorded, error) {
 	if c.sources == nil || c.senders > maxRecordedSenders || reflect.ValueOf(c.meanings).Pointer() != reflect.ValueOf(meanings).Pointer() {
 		c.meanings, c.sources, c.senders = meanings, map[string]*recordedSource{}, 0
 	}
@@ -70,7 +70,7 @@ func (c *recordedState) follow(meanings reading.TypeMeanings, source string, e *
 	mayChange := len(known.Labelled) > 0 || len(known.sightings) == maxSourceSenders
 	if c.ask != nil && known.batch != c.number && (isNew || e.HasLastingUnits() || mayChange && time.Since(known.asked) > labelsHoldFor) {
 		if err := c.refresh(source, known); err != nil {
-			return nil, err
+			return reading.Recorded{}, err
 		}
 	}
 	if isNew && !c.behind {
@@ -78,7 +78,7 @@ func (c *recordedState) follow(meanings reading.TypeMeanings, source string, e *
 		c.senders++
 	}
 	c.origins.Follow(source, e, &known.Recorded)
-	return known.Units, nil
+	return known.Recorded, nil
 }
 
 func (c *recordedState) refresh(source string, known *recordedSource) error {

@@ -80,6 +80,7 @@ func New(c Config) *Service {
 	s := &Service{Config: c, batch: 500, maxListed: 10_000, changed: background.NewSignal(), now: time.Now, progress: c.History.Progress}
 	c.History.SetWatcher(s)
 	c.History.SetFollower("alarm rules", s.followRedefinition)
+	c.History.OnUnitNamed = s.followNamedUnit
 	c.Devices.OnSetAside(s.setAside)
 	c.Devices.OnHandover(s.handOver)
 	c.Alerts.Alarms = forAlerts{s}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/keepmq/keepmq/internal/base/errs"
 	"github.com/keepmq/keepmq/internal/base/unit"
+	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/resource"
@@ -337,17 +338,8 @@ func (s *Service) followRedefinition(ctx context.Context, tx *store.Tx, x *histo
 		if next.Unit == r.Unit && sameNumbers(&next, &r) && next.Hysteresis == r.Hysteresis {
 			continue
 		}
-		text, err := json.Marshal(next)
-		if err != nil {
-			return err
-		}
-		if err := store.Exec(ctx, tx, `UPDATE alarm_rule SET definition = $3 WHERE org = $1 AND name = $2`, x.Org, r.Name, string(text)); err != nil {
-			return err
-		}
-		detail := next.auditDetail()
-		detail["condition_before"] = r.PublicCondition()
-		detail["reason"] = fmt.Sprintf("its channel has changed from %q to %q on type %s", step.From, step.To, x.Type)
-		if err := x.Actor.Record(ctx, tx, x.Org, "alarm.update", r.Name, detail); err != nil {
+		reason := fmt.Sprintf("its channel has changed from %q to %q on type %s", step.From, step.To, x.Type)
+		if err := r.replace(ctx, tx, x.Actor, x.Org, next, reason); err != nil {
 			return err
 		}
 	}
@@ -355,6 +347,73 @@ func (s *Service) followRedefinition(ctx context.Context, tx *store.Tx, x *histo
 		tx.OnCommit(func() { s.Reload(x.Org) })
 	}
 	return nil
+}
+
+// replace stores a rule with other numbers or another unit, and keeps its version.
+func (r *Rule) replace(ctx context.Context, tx *store.Tx, a iam.Actor, org auth.OrgID, next Rule, reason string) error {
+	text, err := json.Marshal(next)
+	if err != nil {
+		return err
+	}
+	if err := store.Exec(ctx, tx, `UPDATE alarm_rule SET definition = $3 WHERE org = $1 AND name = $2`, org, r.Name, string(text)); err != nil {
+		return err
+	}
+	detail := next.auditDetail()
+	detail["condition_before"], detail["reason"] = r.PublicCondition(), reason
+	return a.Record(ctx, tx, org, "alarm.update", r.Name, detail)
+}
+
+// followNamedUnit gives the usual unit of a type's devices to the rules that have none, as if they were saved now.
+// A rule for one source needs none, and one whose other types state a unit has that.
+func (s *Service) followNamedUnit(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, channel string, usual func() (string, error)) error {
+	const q = `SELECT definition FROM alarm_rule WHERE org = $1 ORDER BY name`
+	texts, err := store.Column[[]byte](ctx, tx, q, org)
+	if err != nil {
+		return err
+	}
+	for _, text := range texts {
+		var r Rule
+		if err := json.Unmarshal(text, &r); err != nil {
+			return err
+		}
+		if r.Channel != channel || r.Unit != "" || !r.hasNumbers() || r.Source != "" || r.Type != "" && r.Type != typ {
+			continue
+		}
+		next := r
+		if next.Unit, err = r.firstUnit(ctx, tx, org, usual); err != nil {
+			return err
+		}
+		if next.Unit == "" {
+			continue
+		}
+		if err := r.replace(ctx, tx, self, org, next, "its devices have named their unit"); err != nil {
+			return err
+		}
+		tx.OnCommit(func() { s.Reload(org) })
+	}
+	return nil
+}
+
+// firstUnit returns the unit that a rule's numbers have been compared in, or "" if that is not one.
+func (r *Rule) firstUnit(ctx context.Context, tx *store.Tx, org auth.OrgID, usual func() (string, error)) (string, error) {
+	stated, err := history.ReadTypeUnits(ctx, tx, org, r.Channel)
+	if err != nil {
+		return "", err
+	}
+	units, err := r.unitsInScope(ctx, tx, stated)
+	if err == nil && len(units) == 0 && r.hasMembers() { // the devices of other groups say nothing about these
+		units, err = r.namedInScope(ctx, tx, org, stated)
+		if err == nil && len(units) == 0 {
+			return "", nil
+		}
+	}
+	switch {
+	case err != nil, len(units) > 1:
+		return "", err
+	case len(units) == 1:
+		return units[0], nil
+	}
+	return usual()
 }
 
 // checkValues objects if the rule would get only texts and needs numbers, or the reverse.

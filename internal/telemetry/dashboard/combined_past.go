@@ -89,7 +89,7 @@ func (l *loader) scanDescribed(ctx context.Context, line *Line, description int,
 		}
 	}
 	return f.fleet.Scan(ctx, r, func(name tsdb.Name, points []tsdb.Point) error {
-		reader.Conversion = f.conversion(f.units.Of(name.Source))
+		reader.Conversion = f.conversion(name.Source)
 		step := 0
 		reader.Each(points, func(x *figure.Figure) {
 			for step+1 < s.Count() && s.Edges[step+1] <= x.From {

@@ -147,7 +147,11 @@ func (l *loader) fillConsumption(ctx context.Context, c *Content) error {
 // meterSources returns the sources whose counters can be added up, and notes the others.
 func (l *loader) meterSources(ctx context.Context, c *Content) (all []meterSource, err error) {
 	units := newUnitChoice(c.Panel)
-	for _, source := range c.Sources {
+	sources, err := l.withFurtherSensors(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	for _, source := range sources {
 		f, first, err := l.fleetWithReadings(ctx, c, source)
 		if f != nil {
 			f, err = f.inOneUnit(ctx, c, units)

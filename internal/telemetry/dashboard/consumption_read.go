@@ -123,7 +123,7 @@ func (s meterSource) meters() figure.Meters {
 		Changes: s.changes, Exchanges: s.exchanges, Tenures: s.tenures,
 	}
 	all.Describe = func(source string) (figure.Description, unit.Conversion) {
-		return s.stated(source), s.conversion(s.units.Of(source))
+		return s.stated(source), s.conversion(source)
 	}
 	for _, d := range s.descriptions {
 		if d.IsInstant() && !slices.Contains(all.Amounts, d.Statement()) {

@@ -64,11 +64,11 @@ func (l *loader) fleetChannelOf(ctx context.Context, source PanelSource, found [
 	return f, nil
 }
 
-func (f *fleetChannel) conversion(own string) (c unit.Conversion) {
-	if f.target != "" {
-		c, _ = unit.Between(own, f.target)
+func (f *fleetChannel) conversion(source string) unit.Conversion {
+	if f.target == "" {
+		return unit.Conversion{}
 	}
-	return c
+	return f.units.ConversionOf(source, f.target)
 }
 
 // inOneUnit returns f with all numbers in the unit that a panel shows them in. If they do not convert, it notes that and returns nil.
@@ -133,6 +133,9 @@ func (l *loader) fleetWithReadings(ctx context.Context, c *Content, source Panel
 func (l *loader) combinedLines(ctx context.Context, c *Content, source PanelSource, units *unitChoice) ([]Line, error) {
 	f, first, err := l.fleetWithReadings(ctx, c, source)
 	if f == nil {
+		return nil, err
+	}
+	if err := l.noteFurtherSensors(ctx, c, source, f); err != nil {
 		return nil, err
 	}
 	if source.Combine != Count {

@@ -97,7 +97,7 @@ func (f *fleetChannel) summariseWithoutSilent(ctx context.Context, types agesByT
 	return s, f.lastReadings(ctx, doubtful, func(name tsdb.Name, readings []tsdb.Point) {
 		l := tsdb.Latest{Name: name, Last: readings[len(readings)-1]}
 		if now-l.Last.Time <= f.stated(name.Source).Statement().Of(tsdb.RhythmOf(readings), nil).Silence {
-			convert(&l.Last, f.conversion(f.units.Of(name.Source)))
+			convert(&l.Last, f.conversion(name.Source))
 			f.addLatest(s, &l)
 			s.newest = max(s.newest, l.Last.Time)
 		}
@@ -121,7 +121,7 @@ func (f *fleetChannel) summariseThose(ctx context.Context, counts func(*tsdb.Lat
 				s.ownUnits[own] = true
 			}
 			if l.Last.Text != "" || counts(l) {
-				convert(&l.Last, f.conversion(own))
+				convert(&l.Last, f.conversion(l.Source))
 				f.addLatest(s, l)
 			}
 		}

@@ -38,7 +38,7 @@ func (u *unitChoice) target(channel, own string) string {
 func (u *unitChoice) value(channel string, display history.Display, last *tsdb.Point) Value {
 	target := u.target(channel, display.Unit)
 	v := Value{Display: display, Last: last, own: display}
-	v.conversion, _ = unit.Between(display.Unit, target) // a channel without a unit is taken to be in the panel's
+	v.conversion = display.ConversionTo(target) // a channel without a unit is taken to be in the panel's
 	if v.conversion.Changes() {
 		v.Display.Decimals, v.Display.States = nil, nil // they are for the channel's own unit
 	}

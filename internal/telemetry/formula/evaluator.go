@@ -254,6 +254,9 @@ func (e *Evaluator) Input(i int) (any, error) {
 	}
 	s := e.now[in.index]
 	if in.Access == jsonata.Current && s.Exists {
+		if e.corrects(in, s) { // a total has counted the earlier amount, so it gets the difference
+			s.Number, s.Residue = s.Number-e.device.Latest[in.index].Number, 0
+		}
 		return converted(valueOf(s), in.conversion), nil
 	}
 	if in.Access == jsonata.Current && s.FailedAt != 0 {
@@ -283,6 +286,15 @@ func (e *Evaluator) Input(i int) (any, error) {
 		return e.lacking(in, Queued)
 	}
 	return float64(max(span, 0)) / 1000, nil
+}
+
+// corrects reports whether a running total reads an amount that replaces an earlier one for the same time.
+func (e *Evaluator) corrects(in *input, s Sample) bool {
+	if !in.stated.Amounts || !e.formula.accumulates || e.at.Arrival {
+		return false
+	}
+	latest := e.device.Latest[in.index]
+	return latest.Exists && latest.Time == s.Time && latest.Nanos == s.Nanos
 }
 
 // isStale reports whether an input's sample no longer holds after some milliseconds.

@@ -43,6 +43,7 @@ type Program struct {
 	meanings    reading.Meanings // that it is compiled from
 	differences map[string]bool  // see typeUnits
 	variants    variants
+	unlabelled  *Program // that it is renamed from, if it is for a further sensor
 }
 
 func newProgram(meanings reading.Meanings) *Program {

@@ -2,7 +2,10 @@ package formula
 
 import (
 	"math"
+	"slices"
 
+	"github.com/keepmq/keepmq/internal/base/unit"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -17,17 +20,36 @@ func (p *Program) IsTotal() bool {
 	return math.Abs(high-low-2*far) < 1
 }
 
-// resultAfter returns the value that follows a previous one if all inputs rise from 1 to 2 in a second, or NaN.
-func (p *Program) resultAfter(previous float64) float64 {
+// IsAmount reports whether a program from CompileOne gives an amount for each interval of the amounts that it reads, as their price does.
+// It computes one moment with those amounts, and one with twice as much.
+func (p *Program) IsAmount() bool {
+	f := p.formulas[0]
+	readsAmount := slices.ContainsFunc(f.inputs, func(in input) bool { return in.stated.Amounts })
+	if !readsAmount || f.looksBack || unit.IsMomentary(UnitOf(p.meanings, p.Channels[0])) {
+		return false
+	}
+	once, twice := p.resultOf(0, 1), p.resultOf(0, 2)
+	return math.Abs(twice-2*once) <= 1e-9*math.Abs(once) && once != 0
+}
+
+// resultAfter returns the value that follows a previous one if all inputs rise from 1 in a second, or NaN.
+func (p *Program) resultAfter(previous float64) float64 { return p.resultOf(previous, 1) }
+
+// resultOf is resultAfter with a multiple of the amounts. Each input has another value, so that a difference is not 0.
+func (p *Program) resultOf(previous, times float64) float64 {
 	const before, now = 1000, 2000
 	d := Device{Latest: []Sample{{Time: before, Exists: true, Number: previous}}}
 	for range p.Metadata {
 		d.Metadata = append(d.Metadata, 1.0)
 	}
 	var moment []tsdb.Reading
-	for _, channel := range p.Channels[1:] {
+	for i, channel := range p.Channels[1:] {
+		value := 2 + 1/float64(2+i)
+		if m := p.meanings.Of(channel); m != nil && m.Kind == reading.KindAmount {
+			value *= times
+		}
 		d.Latest = append(d.Latest, Sample{Time: before, Exists: true, Number: 1})
-		moment = append(moment, tsdb.Reading{Name: tsdb.Name{Channel: channel}, Time: now, Value: 2})
+		moment = append(moment, tsdb.Reading{Name: tsdb.Name{Channel: channel}, Time: now, Value: value})
 	}
 	if len(moment) == 0 {
 		return math.NaN()

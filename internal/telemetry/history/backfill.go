@@ -56,9 +56,10 @@ type Backfill struct {
 // A backfillJob is a row of formula_backfill.
 type backfillJob struct {
 	Backfill
-	After  string `json:"after,omitempty"`  // the id of the last device that is done
-	Device string `json:"device,omitempty"` // the one that is done up to From, if any
-	From   int64  `json:"from,omitempty"`
+	After   string `json:"after,omitempty"`  // the id of the last device that is done
+	Device  string `json:"device,omitempty"` // the one that is done up to From, if any
+	From    int64  `json:"from,omitempty"`
+	Sensors int    `json:"sensors,omitempty"` // how many of that device are done
 
 	org    auth.OrgID
 	typ    string
@@ -227,7 +228,7 @@ func (s *Service) advance(ctx context.Context, job *backfillJob, p *formula.Prog
 	}
 	deadline := time.Now().Add(backfillSlice)
 	for _, device := range next.Devices {
-		done, err := s.advanceDevice(ctx, job, p, device, deadline)
+		done, err := s.advanceSensors(ctx, job, p, device, deadline)
 		if err != nil {
 			return err
 		}
@@ -245,14 +246,35 @@ func (s *Service) advance(ctx context.Context, job *backfillJob, p *formula.Prog
 	return s.storeBackfilled(ctx, job)
 }
 
-// advanceDevice works on a device until a deadline. A running total is done in one go, because the recorder continues it afterwards.
-func (s *Service) advanceDevice(ctx context.Context, job *backfillJob, p *formula.Program, device records.DeviceName, deadline time.Time) (bool, error) {
-	begins := job.Device != device.ID
+// advanceSensors works on each of a device's sensors in turn, until a deadline.
+func (s *Service) advanceSensors(ctx context.Context, job *backfillJob, p *formula.Program, device records.DeviceName, deadline time.Time) (bool, error) {
+	labelled, err := s.labelledOf(ctx, job.org, device.String())
+	if err != nil {
+		return false, err
+	}
+	if job.Device != device.ID {
+		job.Sensors = 0
+	}
+	all := p.ForSensors(labelled)
+	for begins := job.Device != device.ID; job.Sensors < len(all); begins = true {
+		done, err := s.advanceDevice(ctx, job, all[job.Sensors], device, begins, deadline)
+		if err != nil || !done {
+			return false, err
+		}
+		job.Sensors++
+	}
+	return true, nil
+}
+
+// advanceDevice works on one sensor of a device until a deadline. A running total is done in one go, because the recorder continues it afterwards.
+func (s *Service) advanceDevice(
+	ctx context.Context, job *backfillJob, p *formula.Program, device records.DeviceName, begins bool, deadline time.Time,
+) (bool, error) {
 	if begins {
 		job.Device, job.From = device.ID, job.Since.UnixMilli()
 	}
 	if begins && (job.Replace || p.Accumulates()) { // these delete values
-		name := tsdb.Name{Source: device.String(), Channel: job.Channel}
+		name := tsdb.Name{Source: device.String(), Channel: p.Channels[0]}
 		until, err := s.expiredUntil(ctx, job.org, name, tsdb.Span{From: job.From, To: afterAllReadings()})
 		if err != nil {
 			return false, err

@@ -46,7 +46,7 @@ func (s *Service) prepareTotal(ctx context.Context, job *backfillJob, p *formula
 		return err
 	}
 	job.From = found.firstWrong
-	name := tsdb.Name{Source: source, Channel: job.Channel}
+	name := tsdb.Name{Source: source, Channel: p.Channels[0]}
 	_, err = s.Store.Correct(ctx, job.org, tsdb.Correction{Name: name, Periods: []tsdb.Span{{From: job.From, To: math.MaxInt64}}})
 	return err
 }

@@ -33,12 +33,13 @@ const (
 // batches so far are stored. So it is dropped when a batch fails, and when the meanings are reloaded, which every other change
 // of the history triggers. When the cache is full, devices are evicted one at a time.
 type calculator struct {
-	programs  programs
-	rounds    openRounds
-	devices   map[string]*cachedDevice // by stored name, which a later device with the same id does not share
-	samples   int
-	evaluator formula.Evaluator
-	events    []calculatedEvent // of the current batch
+	programs   programs
+	rounds     openRounds
+	devices    map[string]*cachedDevice // by stored name, which a later device with the same id does not share
+	samples    int
+	hasSensors bool // some devices have further entries, whose keys end in the channels of a sensor
+	evaluator  formula.Evaluator
+	events     []calculatedEvent // of the current batch
 }
 
 type cachedDevice struct {
@@ -66,7 +67,7 @@ type calculatorHost interface {
 	cacheShare() int
 }
 
-func (c *calculator) forget() { c.devices, c.samples = nil, 0 }
+func (c *calculator) forget() { c.devices, c.samples, c.hasSensors = nil, 0, false }
 
 // forgetDevice drops one device, by its stored name.
 func (c *calculator) forgetDevice(key string) {
@@ -168,9 +169,34 @@ func (c *calculator) selectEvents(ctx context.Context, in *intake, host calculat
 			}
 		}
 		key, _ := storedName(in.lineages, first.Source)
+		b.endComputed(p, event)
 		c.events = append(c.events, calculatedEvent{event, p.WithUnits(named), key})
+		for _, sensor := range p.ForEvent(event, func() []string { return in.origins.labelled(first.Source) }) {
+			c.hasSensors = true
+			c.events = append(c.events, calculatedEvent{event, sensor.WithUnits(named), key + "\x00" + strings.Join(sensor.Channels, "\x00")})
+		}
 	}
 	return nil
+}
+
+// endComputed ends the computed channels of a sensor whose labelled channels end in an event, so that their alarms clear.
+func (b *batch) endComputed(p *formula.Program, event []tsdb.Reading) {
+	var ended []string
+	for _, r := range event {
+		if r.Text == reading.Continued {
+			ended = append(ended, r.Channel)
+		}
+	}
+	if ended == nil {
+		return
+	}
+	slices.Sort(ended)
+	last := event[slices.IndexFunc(event, func(r tsdb.Reading) bool { return r.Text == reading.Continued })]
+	for _, sensor := range p.ForSensors(ended)[1:] {
+		for _, last.Channel = range sensor.Outputs() {
+			b.readings = append(b.readings, last)
+		}
+	}
 }
 
 func (e calculatedEvent) moments(yield func([]tsdb.Reading) bool) {

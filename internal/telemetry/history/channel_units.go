@@ -43,6 +43,11 @@ func (u *ChannelUnits) Of(source string) string {
 	return cmp.Or(u.ofSource[source], u.inName)
 }
 
+// ConversionOf returns the conversion of such a source's values to another unit. It changes nothing if there is none.
+func (u *ChannelUnits) ConversionOf(source, target string) unit.Conversion {
+	return Display{Unit: u.Of(source), Difference: u.ofType[u.typeOf(source)].Difference}.ConversionTo(target)
+}
+
 // MeaningOf returns what the type of such a source states about the channel, or nil.
 func (u *ChannelUnits) MeaningOf(source string) *reading.Meaning {
 	return u.ofType[u.typeOf(source)].Meaning
@@ -97,6 +102,6 @@ func (u *ChannelUnits) statedBy(ctx context.Context, typ string) (string, error)
 	if err != nil {
 		return "", err
 	}
-	u.ofType[typ] = displayOf(displays, u.channel)
+	u.ofType[typ] = displayOf(withDerived(displays), u.channel)
 	return u.ofType[typ].Unit, nil
 }

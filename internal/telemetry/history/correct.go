@@ -160,6 +160,12 @@ func (s *Service) formulasReading(ctx context.Context, org auth.OrgID, all []tsd
 	if err != nil || whole == nil {
 		return nil, err
 	}
+	var labelled []string
+	if source := all[0].Name.Source; source != "" {
+		if labelled, err = s.labelledOf(ctx, org, source); err != nil {
+			return nil, err
+		}
+	}
 	isCorrected := func(channel string) bool {
 		return slices.ContainsFunc(all, func(c tsdb.Correction) bool { return c.Name.Channel == channel })
 	}
@@ -168,8 +174,10 @@ func (s *Service) formulasReading(ctx context.Context, org auth.OrgID, all []tsd
 		if err != nil {
 			return nil, err
 		}
-		if !isCorrected(channel) && (slices.ContainsFunc(p.Channels, isCorrected) || readsAny(p, readers)) {
-			readers = append(readers, p)
+		for _, sensor := range p.ForSensors(labelled) {
+			if !isCorrected(sensor.Channels[0]) && (slices.ContainsFunc(sensor.Channels, isCorrected) || readsAny(sensor, readers)) {
+				readers = append(readers, sensor)
+			}
 		}
 	}
 	return readers, nil

@@ -36,6 +36,8 @@ type Display struct {
 	Meaning *reading.Meaning `json:"meaning,omitempty"`
 	// Formula is nil unless the channel is computed. In a change, nil keeps the present one, and one without a text removes it.
 	Formula *reading.Formula `json:"formula,omitempty"`
+	// Difference says that the channel is computed as a difference of temperatures. Only withDerived sets it.
+	Difference bool `json:"-"`
 	// Unscaled is set by the history alone.
 	Unscaled *Unscaled `json:"unscaled,omitempty"`
 }
@@ -43,6 +45,15 @@ type Display struct {
 // IsZero reports whether d sets nothing.
 func (d Display) IsZero() bool {
 	return d.Label == "" && d.Unit == "" && d.Decimals == nil && len(d.States) == 0 && d.Meaning == nil && d.Formula == nil
+}
+
+// ConversionTo returns the conversion of the channel's values to another unit. It changes nothing if there is none.
+func (d Display) ConversionTo(target string) unit.Conversion {
+	c, _ := unit.Between(d.Unit, target)
+	if d.Difference {
+		return c.OfDifferences()
+	}
+	return c
 }
 
 // Kind returns the kind that the channel's type states, or "".

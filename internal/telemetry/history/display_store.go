@@ -83,6 +83,12 @@ func (s *Service) SetTypeDisplaysWithPast(
 	if err := s.checkTakeOver(ctx, org, typ, displays, stated); err != nil {
 		return err
 	}
+	var exporters []resource.Dependent
+	if len(recorded) > 0 && s.Exporters != nil {
+		if exporters, err = s.Exporters(ctx, org, typ); err != nil {
+			return err
+		}
+	}
 	var changes UnitChanges
 	var warnings []string
 	var before, after map[string]Display
@@ -107,6 +113,9 @@ func (s *Service) SetTypeDisplaysWithPast(
 		}
 		if err := x.checkUnscaled(stated); err != nil {
 			return err
+		}
+		for _, d := range exporters {
+			x.Exports(d)
 		}
 		var pinned []string
 		if pinned, warnings, err = s.redefine(ctx, tx, x, allowed); err != nil {
@@ -252,7 +261,9 @@ func displayOf(ofType map[string]Display, channel string) Display {
 	d, stated := ofType[channel]
 	if plain, label, ok := reading.CutLabel(channel); ok && !stated {
 		d = displayOf(ofType, plain)
-		d.Formula = nil
+		if !reading.IsOriginLabel(label) {
+			d.Formula = nil
+		}
 		if d.Label != "" {
 			d.Label += " [" + label + "]"
 		}
@@ -281,6 +292,7 @@ func (r *Reader) declared(ctx context.Context, channels []Channel) (map[tsdb.Nam
 					if ofType[typ], err = readDisplays(ctx, tx, r.org, typ); err != nil {
 						return err
 					}
+					ofType[typ] = withDerived(ofType[typ])
 					if booleans[typ], err = readBooleans(ctx, tx, r.org, typ); err != nil {
 						return err
 					}

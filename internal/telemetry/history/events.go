@@ -156,6 +156,7 @@ func (b *batch) add(source string, e *reading.Event, received int64) {
 		b.problems = append(b.problems, problem{source, kind, p})
 	}
 	b.leaveOutDeleted(source, e)
+	e.ConvertEarlier()
 	for i := range e.Values {
 		v := &e.Values[i]
 		unit := e.UnitOf(v.Channel)

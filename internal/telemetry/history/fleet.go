@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/keepmq/keepmq/internal/iam/devices"
-	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -92,7 +91,7 @@ func (f Fleet) Latest(ctx context.Context, channel string, fn func([]tsdb.Latest
 
 // Scan is tsdb.Store.Scan for the fleet.
 func (f Fleet) Scan(ctx context.Context, r tsdb.Range, fn func(tsdb.Name, []tsdb.Point) error) (err error) {
-	if r.Grid, err = f.r.withOutages(ctx, r.Grid, records.DeviceName{}, r.From, r.To); err != nil {
+	if r.Grid, err = f.withOutages(ctx, r, ""); err != nil {
 		return err
 	}
 	if f.few != nil {
@@ -164,7 +163,7 @@ func (f Fleet) ChannelNames(ctx context.Context) ([]string, error) {
 	}
 	var names []string
 	for _, name := range all {
-		found, err := f.hasChannel(ctx, name.Channel)
+		found, err := f.HasChannel(ctx, name.Channel)
 		if err != nil {
 			return nil, err
 		}
@@ -175,7 +174,8 @@ func (f Fleet) ChannelNames(ctx context.Context) ([]string, error) {
 	return names, nil
 }
 
-func (f Fleet) hasChannel(ctx context.Context, channel string) (bool, error) {
+// HasChannel reports whether the fleet has one of its Candidates.
+func (f Fleet) HasChannel(ctx context.Context, channel string) (bool, error) {
 	if f.has == nil || f.few != nil {
 		return true, nil
 	}

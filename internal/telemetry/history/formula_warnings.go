@@ -102,8 +102,9 @@ func (s *Service) warnOfUncomputed(ctx context.Context, org auth.OrgID, readings
 			warning.From(ctx).Add(fmt.Sprintf("channels are computed only for the %d days for which single readings are kept, and some readings are older", days))
 		}
 		for _, p := range readers {
-			warning.From(ctx).Add("the computed channel " + reading.QuoteChannel(p.Channels[0]) + " lacks the new readings until you run: " +
-				"keepmq type channel " + safetext.ShellWords(typ, p.Channels[0]) + fmt.Sprintf(" --since %dd", days))
+			channel, _ := reading.CutOriginLabels(p.Channels[0])
+			warning.From(ctx).Add("the computed channel " + reading.QuoteChannel(channel) + " lacks the new readings until you run: " +
+				"keepmq type channel " + safetext.ShellWords(typ, channel) + fmt.Sprintf(" --since %dd", days))
 		}
 	}
 }

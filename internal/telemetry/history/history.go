@@ -27,6 +27,7 @@ import (
 	"github.com/keepmq/keepmq/internal/mqtt/quota/fairqueue"
 	"github.com/keepmq/keepmq/internal/notify/alert"
 	"github.com/keepmq/keepmq/internal/storage/engine"
+	"github.com/keepmq/keepmq/internal/storage/resource"
 	"github.com/keepmq/keepmq/internal/storage/store"
 	"github.com/keepmq/keepmq/internal/telemetry/mapper"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
@@ -60,6 +61,11 @@ type Service struct {
 	// Mapper turns topics into devices. The recorders feed it.
 	Mapper *mapper.Service
 
+	// Exporters, if set before Start, returns what writes the readings of a type elsewhere.
+	Exporters func(ctx context.Context, org auth.OrgID, typ string) ([]resource.Dependent, error)
+	// OnUnitNamed, if set before Start, runs in the transaction in which a type's devices name a new unit for a channel.
+	// usual returns the unit that most of them have had, or else the new one. The type is "" for topics.
+	OnUnitNamed func(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, channel string, usual func() (string, error)) error
 	// OnConverted, if set before Start, runs in the transaction that ends the conversion of a channel's earlier readings.
 	OnConverted func(ctx context.Context, tx *store.Tx, org auth.OrgID, c UnitChange) error
 

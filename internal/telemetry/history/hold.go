@@ -81,7 +81,9 @@ func (s *Service) deviceChanged(ctx context.Context, org auth.OrgID, source stri
 	key, _ := storedName(lineages, source)
 	r.storing.Lock()
 	defer r.storing.Unlock()
-	r.calculator.forgetDevice(key)
+	if r.calculator.forgetDevice(key); r.calculator.hasSensors {
+		r.calculator.forget()
+	}
 }
 
 // isPaused reports whether an organisation is within Paused.

@@ -57,6 +57,7 @@ type intake struct {
 	clocks   reading.Clocks
 	origins  *origins
 	units    *unitCache
+	failing  *failingChannels
 	lineages *devices.Lineages    // as of the current event
 	meanings reading.TypeMeanings // likewise
 	topics   []topic.Filter       // of what is recorded by topic
@@ -124,7 +125,7 @@ func newIntake(host intakeHost, e engine.Engine, at place, set Settings, linger 
 	in := &intake{
 		host: host, org: at.Org, engine: partition.View(e, at.Layout, at.Partition), partitions: at.Layout.Partitions(),
 		log: log, waiters: make(chan chan struct{}, maxWaiters), began: time.Now().UnixMilli(),
-		settings: set, topics: parseFilters(set.topicFilters()), origins: new(origins), units: new(unitCache),
+		settings: set, topics: parseFilters(set.topicFilters()), origins: new(origins), units: new(unitCache), failing: new(failingChannels),
 	}
 	cfg := consumer.Config{
 		Engine: in.engine, ReadSize: 32, BufferBytes: maxVolatile, Ordered: true, AtMostOnce: !set.Enabled,
@@ -300,12 +301,18 @@ func (in *intake) step(ctx context.Context) (more bool, err error) {
 }
 
 // record stores a batch of events, and returns it unless that fails. The last one is not buffered.
-func (in *intake) record(ctx context.Context, events *consumer.Batch, last bool) (*batch, error) {
+func (in *intake) record(ctx context.Context, events *consumer.Batch, last bool) (_ *batch, err error) {
 	if err := in.locate(ctx); err != nil {
 		return nil, err
 	}
 	b := newBatch(in.stored)
 	b.deleted = in.settings.deleted
+	defer func() {
+		if err != nil { // the events come again
+			in.units.forget()
+			in.failing.forget()
+		}
+	}()
 	if err := in.host.fill(ctx, b, events); err != nil {
 		return nil, err
 	}
@@ -317,7 +324,6 @@ func (in *intake) record(ctx context.Context, events *consumer.Batch, last bool)
 		commit = in.commitLater
 	}
 	if err := commit(ctx, b, events); err != nil {
-		in.units.forget() // it may have units that were not passed on
 		return nil, err
 	}
 	return b, nil

@@ -48,9 +48,23 @@ func (x *lateComputation) run(ctx context.Context) error {
 	if err != nil || whole == nil {
 		return err
 	}
+	labelled, err := x.s.labelledOf(ctx, x.org, x.Source)
+	if err != nil {
+		return err
+	}
+	var programs []*formula.Program // of one channel each
 	for _, channel := range whole.Outputs() {
-		if err := x.spareExpired(ctx, channel); err != nil {
+		p, err := formula.CompileOne(all[typ], channel)
+		if err != nil {
 			return err
+		}
+		for _, sensor := range p.ForSensors(labelled) {
+			if err := x.spareExpired(ctx, sensor.Channels[0]); err != nil {
+				return err
+			}
+			if x.only == nil || slices.Contains(x.only, sensor.Channels[0]) {
+				programs = append(programs, sensor)
+			}
 		}
 	}
 	if x.From < x.oldest {
@@ -64,14 +78,8 @@ func (x *lateComputation) run(ctx context.Context) error {
 	}()
 	var dependent []*formula.Program
 	x.newest = map[string]int64{}
-	for _, channel := range whole.Outputs() {
-		if x.only != nil && !slices.Contains(x.only, channel) {
-			continue
-		}
-		p, err := formula.CompileOne(all[typ], channel)
-		if err != nil {
-			return err
-		}
+	for _, p := range programs {
+		channel := p.Channels[0]
 		last, err := x.s.latestSample(ctx, x.org, tsdb.Name{Source: x.Source, Channel: channel})
 		if err != nil {
 			return err

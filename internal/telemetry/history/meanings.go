@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/keepmq/keepmq/internal/base/unit"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/storage/store"
+	"github.com/keepmq/keepmq/internal/telemetry/formula"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
@@ -72,7 +74,7 @@ func readMeanings(ctx context.Context, tx *store.Tx, org auth.OrgID) (reading.Ty
 	}, `SELECT type, channel, display FROM channel_display WHERE org = $1`, org)
 	all := reading.TypeMeanings{}
 	for typ, ofType := range displays {
-		if meanings := meaningsOf(ofType); len(meanings) > 0 {
+		if meanings := meaningsOf(withDerived(ofType)); len(meanings) > 0 {
 			all[typ] = meanings
 		}
 	}
@@ -92,6 +94,9 @@ func (d Display) forRecording() *reading.Meaning {
 		m.SentUnit = unitBeforeScale(d)
 	}
 	m.Formula, m.Unit = d.Formula, d.Unit
+	if d.Unscaled != nil {
+		m.Earlier = reading.EarlierUnit{Unit: d.Unscaled.From, Until: d.Unscaled.At}
+	}
 	return &m
 }
 
@@ -114,6 +119,38 @@ func meaningsOf(displays map[string]Display) reading.Meanings {
 		}
 	}
 	return all
+}
+
+// withDerived adds to a type's displays what follows from its formulas: which results are amounts, and which are differences of temperatures.
+// The result is not to be stored.
+func withDerived(displays map[string]Display) map[string]Display {
+	matters := func(d Display) bool {
+		return d.Kind() == reading.KindAmount || d.Formula != nil && unit.IsTemperature(d.Unit)
+	}
+	if !slices.ContainsFunc(slices.Collect(maps.Values(displays)), matters) {
+		return displays
+	}
+	meanings := meaningsOf(displays)
+	whole, err := formula.Compile(meanings)
+	if err != nil || whole == nil {
+		return displays
+	}
+	for _, channel := range whole.Outputs() {
+		p, err := formula.CompileOne(meanings, channel)
+		if err != nil {
+			continue
+		}
+		d := displays[channel]
+		d.Difference = p.IsDifference()
+		if d.Kind() == "" && p.IsAmount() {
+			m := *cmp.Or(d.Meaning, &reading.Meaning{})
+			m.Kind = reading.KindAmount
+			d.Meaning = &m
+			meanings[channel] = d.forRecording()
+		}
+		displays[channel] = d
+	}
+	return displays
 }
 
 // changedFormula is changedMeaning for a formula. The units of a formula stay with its text, so a program that does not know them

@@ -64,6 +64,12 @@ func (o *origins) separate(source string, e *reading.Event, received int64) {
 	o.known.Separate(source, e, received)
 }
 
+func (o *origins) labelled(source string) []string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.known.Labelled(source)
+}
+
 // readLabelled returns the next labelled channels after a name, in order.
 func (r *recorder) readLabelled(ctx context.Context, after string) (page []labelledChannel, err error) {
 	ctx = iam.ForOrg(ctx, r.org)
@@ -114,9 +120,15 @@ func (s *Service) Recorded(ctx context.Context, org auth.OrgID, q reading.Record
 			return answer, nil
 		}
 	}
-	names, err := s.Store.Names(ctx, org, q.Source)
+	answer.Labelled, err = s.labelledOf(ctx, org, q.Source)
+	return answer, err
+}
+
+// labelledOf returns a source's channels with labels that have not ended, sorted.
+func (s *Service) labelledOf(ctx context.Context, org auth.OrgID, source string) (labelled []string, _ error) {
+	names, err := s.Store.Names(ctx, org, source)
 	if err != nil {
-		return answer, err
+		return nil, err
 	}
 	for _, name := range names {
 		if !hasOriginLabel(name.Channel) {
@@ -125,16 +137,16 @@ func (s *Service) Recorded(ctx context.Context, org auth.OrgID, q reading.Record
 		_, err := s.Store.Read(ctx, org, name, func(v tsdb.View) error {
 			last, _, err := v.Last()
 			if last.Text != reading.Continued {
-				answer.Labelled = append(answer.Labelled, name.Channel)
+				labelled = append(labelled, name.Channel)
 			}
 			return err
 		})
 		if err != nil {
-			return answer, err
+			return nil, err
 		}
 	}
-	slices.Sort(answer.Labelled)
-	return answer, nil
+	slices.Sort(labelled)
+	return labelled, nil
 }
 
 func hasOriginLabel(channel string) bool {

@@ -1,34 +1,66 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/device/presence"
 	"github.com/keepmq/keepmq/internal/iam/records"
+	"github.com/keepmq/keepmq/internal/telemetry/formula"
+	"github.com/keepmq/keepmq/internal/telemetry/rhythm"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
-// withOutages gives a grid that averages by time the outages of a period: those of one device or, if that is zero, of all.
-func (r *Reader) withOutages(ctx context.Context, grid tsdb.Grid, device records.DeviceName, from, to int64) (tsdb.Grid, error) {
-	if grid.ByTime == nil {
-		return grid, nil
+// maxFailures is how many bad readings of one channel an average takes into account.
+const maxFailures = 10_000
+
+// withOutages gives the grid of a Range that averages by time the outages of its devices, and the times from which they have
+// sent bad values. It reads those of one source or, if that is "", of the fleet.
+func (f Fleet) withOutages(ctx context.Context, r tsdb.Range, source string) (tsdb.Grid, error) {
+	if r.Grid.ByTime == nil {
+		return r.Grid, nil
 	}
-	margin := 32 * grid.Step // the first and the last step may reach beyond the period, by a month at most
-	all, err := presence.ReadOutages(ctx, r.s.DB, r.org, device, from-margin, to+margin, time.UnixMilli(grid.ByTime.Until))
-	if err != nil || len(all) == 0 {
-		return grid, err
-	}
-	lineages, err := r.s.Devices.Lineages(ctx, r.org)
+	lineages, err := f.r.s.Devices.Lineages(ctx, f.r.org)
 	if err != nil {
-		return grid, err
+		return r.Grid, err
 	}
-	grid.ByTime = new(*grid.ByTime)
-	grid.ByTime.Outages = map[string][]tsdb.Span{}
-	for _, o := range slices.Backward(all) {
-		stored, _ := storedName(lineages, o.Device.String())
-		grid.ByTime.Outages[stored] = append(grid.ByTime.Outages[stored], tsdb.Span{From: o.From, To: o.To})
+	all := map[string][]tsdb.Span{}
+	add := func(source string, span tsdb.Span) {
+		stored, _ := storedName(lineages, source)
+		all[strings.Clone(stored)] = append(all[stored], span)
 	}
-	return grid, nil
+	margin := r.Grid.Step // the first and the last step may reach beyond the period
+	if r.Grid.Months {
+		margin *= 31
+	}
+	from, to := r.From-margin, r.To+margin
+	if source == "" || f.r.Table.IsDevice(source) {
+		outages, err := presence.ReadOutages(ctx, f.r.s.DB, f.r.org, records.SplitName(source), from, to, time.UnixMilli(r.Grid.ByTime.Until))
+		if err != nil {
+			return r.Grid, err
+		}
+		for _, o := range outages {
+			add(o.Device.String(), tsdb.Span{From: o.From, To: o.To})
+		}
+	}
+	failures := tsdb.Range{Channel: formula.FailureChannel(r.Channel), From: from, To: to, Limit: maxFailures}
+	failures.Grid = tsdb.Grid{Step: 1, Latest: true, Before: 1}
+	err = f.Scan(ctx, failures, func(name tsdb.Name, points []tsdb.Point) error {
+		for i := range points {
+			add(name.Source, tsdb.Span{From: points[i].Time, To: rhythm.Forever}) // until the next number
+		}
+		return nil
+	})
+	if err != nil || len(all) == 0 {
+		return r.Grid, err
+	}
+	for _, spans := range all {
+		slices.SortFunc(spans, func(a, b tsdb.Span) int { return cmp.Compare(a.From, b.From) })
+	}
+	r.Grid.ByTime = new(*r.Grid.ByTime)
+	r.Grid.ByTime.Outages = all
+	return r.Grid, nil
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/telemetry/formula"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
@@ -44,10 +45,9 @@ func (c Channel) Aggregate(ctx context.Context, from, to int64, grid tsdb.Grid) 
 
 // AggregateUpTo is tsdb.View.Aggregate.
 func (c Channel) AggregateUpTo(ctx context.Context, from, to int64, grid tsdb.Grid, limit int) (all []tsdb.Point, err error) {
-	if device, isDevice := c.Owner().Device(); isDevice {
-		if grid, err = c.r.withOutages(ctx, grid, device, from, to); err != nil {
-			return nil, err
-		}
+	failures := Fleet{r: c.r, few: []tsdb.Name{{Source: c.Source, Channel: formula.FailureChannel(c.Channel)}}}
+	if grid, err = failures.withOutages(ctx, tsdb.Range{Channel: c.Channel, From: from, To: to, Grid: grid}, c.Source); err != nil {
+		return nil, err
 	}
 	err = c.Read(ctx, func(v tsdb.View) (err error) {
 		all, err = v.Aggregate(from, to, grid, limit)

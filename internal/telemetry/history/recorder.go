@@ -66,11 +66,11 @@ func (s *Service) startRecorder(ctx context.Context, org auth.OrgID, set Setting
 	if r.delegates(set) {
 		return r, r.startRemote(ctx)
 	}
-	sharedOrigins, sharedUnits := new(origins), new(unitCache)
+	sensors, units, failing := new(origins), new(unitCache), new(failingChannels)
 	for p := range r.layout.Partitions() {
 		host := &localHost{recorder: r, queue: p}
 		host.in = newIntake(host, s.Engine, place{org, r.layout, p}, set, gatherFor, s.Log)
-		host.in.origins, host.in.units = sharedOrigins, sharedUnits
+		host.in.origins, host.in.units, host.in.failing = sensors, units, failing
 		r.local = append(r.local, host.in)
 		r.slots = append(r.slots, worklink.NewSlot(worklink.Config{Local: host}))
 	}

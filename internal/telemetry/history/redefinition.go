@@ -190,6 +190,23 @@ func (x *Redefinition) CannotConvert(step UnitStep, d resource.Dependent) {
 	x.object(d, literal(step.subject())+", and the numbers in %s cannot be converted to that; change or remove them first")
 }
 
+// Exports objects if a dependent has written the type's readings elsewhere, and their numbers change, unless the owner has said what
+// becomes of the past. KeepMQ cannot convert what is stored there.
+func (x *Redefinition) Exports(d resource.Dependent) {
+	for _, channel := range slices.Sorted(maps.Keys(x.recorded)) {
+		step := x.Step(channel)
+		if step.Effect != Converted || x.importing {
+			continue
+		}
+		rest := fmt.Sprintf(", but the rows that %%s has written stay in %s", literal(cmp.Or(step.From, "the old unit")))
+		if x.past == PastUnstated {
+			x.object(d, literal(step.subject())+rest+"; to go ahead, give keepmq type channel --past convert, and then convert those rows yourself")
+			continue
+		}
+		x.note(d, literal(reading.QuoteChannel(channel)+" is in "+step.To+" from now on")+rest)
+	}
+}
+
 // NeedsUnit objects that a dependent compares its numbers with several units, so that their own is not known.
 func (x *Redefinition) NeedsUnit(step UnitStep, d resource.Dependent) {
 	x.object(d, literal(step.subject())+", and has other units on other types; first state the unit of the numbers in %s")

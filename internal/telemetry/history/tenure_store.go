@@ -12,6 +12,7 @@ import (
 	"github.com/keepmq/keepmq/internal/iam/records"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/formula"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -73,7 +74,8 @@ func (s *Service) isRunningTotal(ctx context.Context, org auth.OrgID, name tsdb.
 	if err != nil {
 		return false, err
 	}
-	p, noFormula := formula.CompileOne(all[records.SplitName(name.Source).Type], name.Channel)
+	channel, _ := reading.CutOriginLabels(name.Channel)
+	p, noFormula := formula.CompileOne(all[records.SplitName(name.Source).Type], channel)
 	return noFormula == nil && p.IsTotal(), nil
 }
 

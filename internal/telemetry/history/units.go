@@ -22,7 +22,9 @@ const (
 	// retryUnitsAfter keeps a database that is away from slowing the recording.
 	retryUnitsAfter = 30 * time.Second
 	saveUnitsWithin = 2 * time.Second
-	unitsPerWrite   = 1000 // a new one takes two statements
+	// followUnitsWithin is for a write that may have to read the units of a whole fleet.
+	followUnitsWithin = 20 * time.Second
+	unitsPerWrite     = 1000 // a new one takes two statements
 	// While there is a backlog, the next write waits backlogPause times as long as the last one took.
 	backlogPause = 4
 	// maxPendingUnits is how many units may wait before the recording waits for them.
@@ -37,6 +39,7 @@ type pendingUnits struct {
 	changes   []UnitChange        // among them, which are stored with the next write
 	next      time.Time           // no write before this
 	failed    bool                // the last write
+	followed  map[typeUnit]bool   // by followFirstUnits
 }
 
 // noteUnit remembers the unit of a channel that exists, as of a reading at some time.
@@ -136,10 +139,17 @@ func (r *recorder) writeUnits(ctx context.Context) {
 		}
 		some = append(some, name)
 	}
-	limited, cancel := context.WithTimeout(ctx, saveUnitsWithin)
+	limit := saveUnitsWithin
+	if slices.ContainsFunc(some, r.units.isNewToType) {
+		limit = followUnitsWithin
+	}
+	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	replaced := map[tsdb.Name]string{}
+	replaced, followed := map[tsdb.Name]string{}, map[typeUnit]bool{}
 	err := r.s.DB.Update(limited, func(tx *store.Tx) error {
+		if err := r.followFirstUnits(limited, tx, some, followed); err != nil {
+			return err
+		}
 		const read = `SELECT COALESCE(MAX(unit), '') FROM channel_unit WHERE org = $1 AND source = $2 AND channel = $3`
 		for _, name := range some {
 			before, err := store.Value[string](limited, tx, read, r.org, name.Source, name.Channel)
@@ -165,6 +175,7 @@ func (r *recorder) writeUnits(ctx context.Context) {
 		pause, some = retryUnitsAfter, nil
 	} else {
 		r.units.changes = nil
+		r.units.noteFollowed(followed)
 	}
 	for _, name := range some {
 		r.reportOtherUnit(name, replaced[name], r.units.byChannel[name].Unit)

@@ -188,6 +188,7 @@ func (in *intake) closeBuffer() error {
 	if err != nil {
 		in.located = false
 		in.consumer.Rewind()
+		in.failing.forget()
 		in.host.reportUnstored(err)
 		in.giveUp(lost)
 	}

@@ -95,3 +95,23 @@ func (e *Event) toFirstUnit(v *Value, named string) bool {
 	}
 	return converts
 }
+
+// An EarlierUnit is the one that devices sent until they changed to their channel's. The zero value says that they have not changed.
+type EarlierUnit struct {
+	Unit  string
+	Until int64 // Unix milliseconds
+}
+
+// ConvertEarlier converts the numbers without a unit that were measured before their devices changed it, as those of a backlog are.
+func (e *Event) ConvertEarlier() {
+	for i := 0; i < len(e.Values) && len(e.meanings) > 0; i++ {
+		v := &e.Values[i]
+		if v.Time == 0 || v.Text != "" {
+			continue
+		}
+		if m := e.meanings.Of(v.Channel); m != nil && v.Time < m.Earlier.Until && e.UnitOf(v.Channel) == "" {
+			conversion, _ := unit.Between(m.Earlier.Unit, m.Unit)
+			v.Number, v.Residue = conversion.Apply(v.Number), 0
+		}
+	}
+}

@@ -82,6 +82,8 @@ type Meaning struct {
 	Formula *Formula `json:"formula,omitempty"`
 	// Unit is set for recording only. It is the one that the channel is recorded in, as its type states it.
 	Unit string `json:"-" cbor:"unit,omitempty"`
+	// Earlier is set for recording only.
+	Earlier EarlierUnit `json:"-" cbor:"earlier,omitzero"`
 }
 
 // A Formula computes a channel from others. Package formula gives it its meaning. Its JSON form is stored.
@@ -125,6 +127,8 @@ func (m Meaning) Interval() time.Duration {
 // Statement returns what m and the channel's unit say about how long a reading holds.
 func (m Meaning) Statement(unitName string) rhythm.Statement {
 	s := rhythm.Statement{NeverRests: unit.IsTemperature(unitName) || m.Kind == KindCounter, Amounts: m.Kind == KindAmount}
+	s.Degrees = unit.IsAngle(unitName)
+	s.NeverRests = s.NeverRests || s.Degrees
 	switch {
 	case m.Kind == KindEvent:
 		s.Silence = rhythm.Instant

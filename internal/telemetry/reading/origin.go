@@ -91,6 +91,34 @@ func IsOriginLabel(label string) bool {
 	return field == "event" || field == "topic" || isIDField(field)
 }
 
+// CutOriginLabels splits a name such as celsius[event=outdoor][id=7] into celsius and the labels that Origins could have made, with their brackets.
+func CutOriginLabels(channel string) (plain, labels string) {
+	plain = channel
+	for shorter, label, ok := CutLabel(plain); ok && IsOriginLabel(label); shorter, label, ok = CutLabel(plain) {
+		plain = shorter
+	}
+	return plain, channel[len(plain):]
+}
+
+// HasIDLabel reports whether the last of some labels with their brackets is one by id.
+func HasIDLabel(labels string) bool {
+	field, _, _ := strings.Cut(labels[strings.LastIndexByte(labels, '[')+1:], "=")
+	return isIDField(field)
+}
+
+// Labelled returns the channels of a source that have labels, sorted.
+func (o *Origins) Labelled(source string) (channels []string) {
+	if set := o.sources[SourceKey(source)]; set != nil {
+		for _, c := range set.claims {
+			if !c.plain {
+				channels = append(channels, c.name())
+			}
+		}
+	}
+	slices.Sort(channels)
+	return channels
+}
+
 // A claim says that an origin sends a field.
 type claim struct {
 	channel string
@@ -123,10 +151,10 @@ func compareClaims(a, b claim) int {
 
 // A claimSet has the claims of a source. It is immutable, and shared by the sources that have the same, as a fleet mostly does.
 type claimSet struct {
-	claims  []claim // sorted
-	idField string  // of the claims by id, if there are any
-	key     uint64
-	users   int
+	claims   []claim  // sorted
+	idFields []string // of the claims by id
+	key      uint64
+	users    int
 }
 
 // A trial follows a newcomer for as long as the origin with the plain name is silent.
@@ -181,7 +209,7 @@ func (o *Origins) Separate(source string, e *Event, received int64) {
 		return
 	}
 	s.begin()
-	id, first, byID := o.ids.sensorID(s.source, label, s.idField(), ids, e.Values)
+	id, first, byID := o.ids.sensorID(s.source, label, s.idFields(), ids, e.Values)
 	if label != "" {
 		s.rename(claim{label: label}, "")
 	}
@@ -248,21 +276,21 @@ func (s *separation) begin() {
 	delete(s.stored, s.source)
 }
 
-// idField returns the field by which the source is split already, or "".
-func (s *separation) idField() string {
+// idFields returns the fields by which the source is split already.
+func (s *separation) idFields() []string {
 	if s.set != nil {
-		return s.set.idField
+		return s.set.idFields
 	}
-	return idFieldOf(s.known)
+	return idFieldsOf(s.known)
 }
 
-func idFieldOf(claims []claim) string {
-	i := slices.IndexFunc(claims, func(c claim) bool { return c.byID })
-	if i < 0 {
-		return ""
+func idFieldsOf(claims []claim) (fields []string) {
+	for _, c := range claims {
+		if field, _, _ := strings.Cut(c.label, "="); c.byID && !slices.Contains(fields, field) {
+			fields = append(fields, field)
+		}
 	}
-	field, _, _ := strings.Cut(claims[i].label, "=")
-	return field
+	return fields
 }
 
 // edit makes known a copy that may be changed.
@@ -440,7 +468,7 @@ func (o *Origins) share(claims []claim) *claimSet {
 	}
 	set := o.sets[key]
 	if set == nil {
-		set = &claimSet{claims: claims, idField: idFieldOf(claims), key: key}
+		set = &claimSet{claims: claims, idFields: idFieldsOf(claims), key: key}
 		o.sets[key] = set
 		o.claims += len(claims)
 	}

@@ -3,6 +3,7 @@ package reading
 import (
 	"hash/maphash"
 	"slices"
+	"strings"
 )
 
 // A field such as id may name one of several sensors, or number the messages. A second id is taken for another sensor if the field's name
@@ -16,12 +17,18 @@ var originSeed = maphash.MakeSeed()
 
 func hashOf[T comparable](v T) uint64 { return maphash.Comparable(originSeed, v) }
 
-func isIDField(name string) bool {
-	switch name {
-	case "id", "ID", "sensor", "sensor_id", "sensorId", "device_id", "deviceId", "mac", "MAC":
+func isIDField(name string) bool { return namesSensor(name) || mayNameSensor(name) }
+
+func namesSensor(field string) bool {
+	switch field {
+	case "sensor", "sensor_id", "sensorId", "device_id", "deviceId", "mac", "MAC", "devEUI", "DevEUI", "dev_eui", "serial", "serial_number":
 		return true
 	}
 	return false
+}
+
+func mayNameSensor(field string) bool {
+	return field == "id" || field == "ID" || field == "name" || field == "room"
 }
 
 // idsIn returns the values that may name an event's sensor. A list of events has no single one.
@@ -108,20 +115,19 @@ type seenID struct {
 	resent  bool
 }
 
-// sensorID returns the id that tells an event's sensor from others, if one does. field is the one that has done so before, or "".
+// sensorID returns the id that tells an event's sensor from others, if one does. fields are those that have done so before.
 // If the event is the first from a second sensor, first is the label of the sensor that has had the plain names so far.
-func (l *idLogs) sensorID(source uint64, label, field string, ids, values []Value) (_ Value, first string, found bool) {
+func (l *idLogs) sensorID(source uint64, label string, fields []string, ids, values []Value) (_ Value, first string, found bool) {
 	type subject struct {
 		source       uint64
 		label, field string
 	}
 	for _, id := range ids {
-		if id.Channel == field {
+		if slices.Contains(fields, id.Channel) {
 			return id, "", true
 		}
-		if field != "" {
-			continue
-		}
+	}
+	for _, id := range ids {
 		if first, found := l.note(hashOf(subject{source, label, id.Channel}), id, values); found {
 			return id, first, true
 		}
@@ -141,13 +147,13 @@ func (l *idLogs) note(key uint64, id Value, values []Value) (first string, found
 	last, known := l.last[key]
 	switch {
 	case !known && len(l.last) < maxSources:
-		isSensor := id.Channel != "id" && id.Channel != "ID" || isFromRadio(values)
+		isSensor := namesSensor(id.Channel) || isFromRadio(values)
 		l.last[key] = lastID{now, contentOf(values), isSensor, idLabel(id, values)}
 		return "", false
 	case !known, last.hash == 0:
 		return "", false
 	case last.hash == now:
-		if !last.isSensor && last.first != "" && contentOf(values) != last.content {
+		if !last.isSensor && last.first != "" && strings.EqualFold(id.Channel, "id") && contentOf(values) != last.content {
 			last.isSensor = true
 			l.last[key] = last
 		}

@@ -55,6 +55,7 @@ func (o *Origins) Follow(source string, e *Event, recorded *Recorded) {
 			e.addLabel(label, recorded.Labelled)
 		}
 	}
+	e.ConvertEarlier()
 	for i := range e.Values {
 		v := &e.Values[i]
 		named := e.UnitOf(v.Channel)

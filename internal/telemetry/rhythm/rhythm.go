@@ -51,6 +51,8 @@ type Statement struct {
 	NeverRests bool `cbor:",omitempty"`
 	// Amounts says that each reading stands for one interval, so that a single missing reading is a silence.
 	Amounts bool `cbor:",omitempty"`
+	// Degrees says that the values may be directions, of which 350 and 10 average to 0.
+	Degrees bool `cbor:",omitempty"`
 }
 
 // A Reading is a value, with the time since the reading before it.

@@ -2,6 +2,7 @@ package tsdb
 
 import (
 	"cmp"
+	"errors"
 	"math"
 	"math/bits"
 	"slices"
@@ -35,7 +36,7 @@ type Weighing struct {
 	Detail int64
 	// Dense also asks for the periods that only lie between two ordinary reports. Those in which a device is quiet on purpose always come.
 	Dense bool
-	// Outages has, by source and in order, when devices are known to have been away. One that is quiet on purpose has no value then.
+	// Outages has, by source and in order, when devices are known to have been away or faulty. One that is quiet on purpose has no value then.
 	Outages map[string][]Span `cbor:",omitempty"`
 }
 
@@ -88,7 +89,12 @@ type periodSum struct {
 	base      float64
 	from, to  int64 // the latest covered time without a break, which Slots does not have yet
 	estimated bool
-	onTimer   int64 // the interval of the timer that sent the period's latest reading, or 0
+
+	// Directions are added as vectors. That sum counts if the value has jumped across north, as from 350° to 10°.
+	north, east float64
+	wraps       bool
+
+	onTimer int64 // the interval of the timer that sent the period's latest reading, or 0
 }
 
 func (t *periodSum) closeSlots() { t.Slots |= period{t.start, t.End}.slotsOf(t.from, t.to) }
@@ -101,6 +107,7 @@ type weigher struct {
 	sums   []periodSum // in order
 	runs   []run       // in order: a window on the channel's runs
 	done   int         // how many of those have been added to the sums
+	err    error       // of firstText
 
 	pending, ofHour []run            // scratch space of read
 	before, after   []rhythm.Reading // scratch space of holdOf
@@ -112,7 +119,9 @@ func (w *weigher) weigh(a *aggregation, points []Point) ([]Point, error) {
 	if err := w.read(a, points); err != nil {
 		return nil, err
 	}
-	w.integrate(len(w.runs))
+	if w.integrate(len(w.runs)); w.err != nil {
+		return nil, w.err
+	}
 	all := make([]Point, 0, max(len(points), len(w.sums)))
 	weights := make([]Weight, 0, len(points)+len(w.sums)) // it never grows, so pointers into it stay valid
 	for sums := w.sums; len(points)+len(sums) > 0; {
@@ -143,6 +152,9 @@ func (w *weigher) finish(p *Point, t *periodSum) Weight {
 	}
 	t.closeSlots()
 	t.Average, p.Estimated = tidy(t.base+t.integral/float64(t.Covered)), t.estimated
+	if t.wraps {
+		t.Average = tidy(math.Mod(math.Round(math.Atan2(t.east, t.north)*180/math.Pi*1e6)/1e6+360, 360))
+	}
 	if math.IsInf(t.Average, 0) || math.IsNaN(t.Average) {
 		t.Average = t.base
 	}
@@ -232,6 +244,9 @@ func (w *weigher) integrate(end int) {
 // holdQuietly adds the value of a reading at from, after which the device is quiet on purpose. It leaves out the outages that begin
 // after the reading. One that has a reading within it says nothing, since the device has evidently gone on measuring.
 func (w *weigher) holdQuietly(from, to int64, value float64) {
+	if to-from > rhythm.MinSilence {
+		to = w.firstText(from, to)
+	}
 	outages := w.Outages[w.a.v.Source]
 	first, _ := slices.BinarySearchFunc(outages, from, func(o Span, at int64) int { return cmp.Compare(o.From, at) })
 	for _, o := range outages[first:] {
@@ -239,9 +254,26 @@ func (w *weigher) holdQuietly(from, to int64, value float64) {
 			break
 		}
 		w.hold(from, o.From, value, false, true)
-		from = o.To
+		from = max(from, o.To)
 	}
 	w.hold(from, to, value, false, true)
+}
+
+// firstText returns the time of the first text between two numbers, or else to. A text such as "unavailable" replaces the number before it.
+func (w *weigher) firstText(from, to int64) int64 {
+	err := w.a.v.Readings(from, to, func(points []Point) error {
+		for i := range points {
+			if points[i].Count == 0 && points[i].Time > from {
+				to = points[i].Time
+				return errEnough
+			}
+		}
+		return nil
+	})
+	if !errors.Is(err, errEnough) {
+		w.err = cmp.Or(w.err, err)
+	}
+	return to
 }
 
 // noteTimer records the interval of the timer that has sent a reading.
@@ -280,6 +312,11 @@ func (w *weigher) hold(from, to int64, value float64, estimated, quiet bool) {
 		if from != t.to {
 			t.closeSlots()
 			t.from = from
+		}
+		if w.Stated.Degrees {
+			east, north := math.Sincos(value * math.Pi / 180)
+			t.north, t.east = t.north+north*float64(end-from), t.east+east*float64(end-from)
+			t.wraps = t.wraps || t.Covered > 0 && math.Abs(value-t.Last) > 180 && min(value, t.Last) >= 0 && max(value, t.Last) <= 360
 		}
 		t.integral += (value - t.base) * float64(end-from)
 		t.Covered += end - from

@@ -159,3 +159,28 @@ func TestAWrongNamedUnitIsNotConverted(t *testing.T) {
 	d.send("a", `"power": 3, "$meta": {"units": {"power": "W"}}`)
 	d.has("a", "power", "2", "3")
 }
+
+func TestNumbersFromBeforeTheFirstReadingGetItsUnit(t *testing.T) {
+	t.Parallel()
+	d := newUnitFixture(t)
+	d.Typed("alarm rule create High --type plug --channel power --above 5000", "")
+	d.Typed("type channel plug high --formula power>5000", "")
+	d.send("a", `"power": "900 W"`)
+	d.shows("above 5000 W", "alarm rule list")
+	d.send("b", `"power": "7.2 kW"`)
+	d.has("b", "high", "1")
+	d.shows("active .*High.*above 5 kW", "alarm list")
+}
+
+func TestABacklogHasTheUnitOfItsTime(t *testing.T) {
+	t.Parallel()
+	d := newUnitFixture(t)
+	ago := func(seconds int64) int64 { return time.Now().Unix() - seconds }
+	d.Typed("type channel plug power --unit W", "")
+	d.send("a", fmt.Sprintf(`"ts": %d, "power": 400`, ago(90)))
+	d.has("a", "power", "400")
+	d.Typed("type channel plug power --unit kW --past convert", "were converted")
+	d.send("a", fmt.Sprintf(`"ts": %d, "power": 500`, ago(60)))
+	d.send("a", `"power": 0.6`)
+	d.has("a", "power", "0.4", "0.5", "0.6")
+}

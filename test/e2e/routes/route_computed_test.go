@@ -107,9 +107,11 @@ func TestRoutesGetTheReadingsOfTheHistory(t *testing.T) {
 	d.sendTo("site/yard/a", `{"power": "500 W"}`)
 	d.sendTo("site/hall/b", `{"mac": "aa", "celsius": 21}`)
 	d.sendTo("site/hall/b", `{"mac": "bb", "celsius": -18}`)
-	d.awaitNumbers("yard", "power[topic=yard]=2", "power[topic=yard]=0.5")
+	d.awaitNumbers("yard", "power[topic=yard]=2", "power[topic=yard]=0.5", "half[topic=yard]=1", "half[topic=yard]=0.25")
 	d.awaitNumbers("whole", "power=900", "half=0.45", "power[topic=yard]=2", "power=1200", "half=0.6", "power[topic=yard]=0.5",
-		"celsius=21", "celsius[mac=bb]=-18")
+		"half[topic=yard]=1", "half[topic=yard]=0.25", "celsius=21", "celsius[mac=bb]=-18")
+	d.Typed("type channel meter half --unit W", "rows that .*whole.* stay in kW; to go ahead")
+	d.Typed("type channel meter half --unit W --past convert", "is in W from now on")
 }
 
 // A route for one customer must not show in a running total what the customer before has used.

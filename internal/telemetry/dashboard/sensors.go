@@ -1,0 +1,79 @@
+package dashboard
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/keepmq/keepmq/internal/telemetry/history"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
+)
+
+// maxFurtherSensors is how many labels of one channel a consumption adds up.
+const maxFurtherSensors = 64
+
+// furtherSensors returns the channels in which a fleet has further sensors of a channel, such as kwh[event=shed]: one more than the maximum at most.
+func furtherSensors(ctx context.Context, fleet history.Fleet, channel string) (found []string, _ error) {
+	names, err := fleet.Candidates(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		if plain, labels := reading.CutOriginLabels(name.Channel); plain != channel || labels == "" || len(found) > maxFurtherSensors {
+			continue
+		}
+		has, err := fleet.HasChannel(ctx, name.Channel)
+		if err != nil {
+			return nil, err
+		}
+		if has {
+			found = append(found, name.Channel)
+		}
+	}
+	return found, nil
+}
+
+// withFurtherSensors returns the sources of a panel, each followed by those for its further sensors that the panel does not name itself.
+func (l *loader) withFurtherSensors(ctx context.Context, c *Content) (all []PanelSource, _ error) {
+	for _, source := range c.Sources {
+		all = append(all, source)
+		f, _, err := l.fleetWithReadings(ctx, &Content{Panel: c.Panel}, source) // the caller adds the notes
+		if err != nil {
+			return nil, err
+		}
+		if f == nil {
+			continue
+		}
+		channels, err := furtherSensors(ctx, f.fleet, source.Channel)
+		if err != nil {
+			return nil, err
+		}
+		if len(channels) > maxFurtherSensors {
+			channels = channels[:maxFurtherSensors]
+			c.noteCut("this covers only %d further sensors of %s; choose fewer devices", maxFurtherSensors, reading.QuoteChannel(source.Channel))
+		}
+		for _, channel := range channels {
+			if slices.ContainsFunc(c.Sources, func(named PanelSource) bool { return named.Channel == channel }) {
+				continue
+			}
+			sensor := source
+			if sensor.Channel = channel; sensor.Label != "" {
+				sensor.Label += " " + strings.TrimPrefix(channel, source.Channel)
+			}
+			all = append(all, sensor)
+		}
+	}
+	return all, nil
+}
+
+// noteFurtherSensors says if a line that combines devices leaves out further sensors, which the panel does not name either.
+func (l *loader) noteFurtherSensors(ctx context.Context, c *Content, source PanelSource, f *fleetChannel) error {
+	channels, err := furtherSensors(ctx, f.fleet, source.Channel)
+	for _, channel := range channels {
+		if !slices.ContainsFunc(c.Sources, func(named PanelSource) bool { return named.Channel == channel }) {
+			c.note("this has only the first sensor of each device; to show further ones such as %s, add them as sources", reading.QuoteChannel(channel))
+			break
+		}
+	}
+	return err
+}
