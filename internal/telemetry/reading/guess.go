@@ -58,11 +58,11 @@ func (e *Event) guess(kind, channel, text string) {
 
 // unitInText returns the unit of a text that looks like a measurement, such as "20.6 °C", or "".
 func unitInText(text string) string {
-	if first, _ := utf8.DecodeRuneInString(text); unicode.IsLetter(first) {
+	if first, _ := utf8.DecodeRuneInString(text); unicode.IsLetter(first) || strings.Contains(text, ":") { // such as a name, a time or an address
 		return ""
 	}
 	number, unit := Meaning{}.readNumber(text)
-	if number == "" {
+	if number == "" && strings.Contains(text, ",") {
 		_, unit = Meaning{DecimalMark: DecimalComma}.readNumber(text)
 	}
 	setApart := strings.ContainsAny(text, ".,°%‰℃℉/") || strings.ContainsFunc(text, unicode.IsSpace)
@@ -74,7 +74,7 @@ func unitInText(text string) string {
 
 // guessNumber reports a text that is probably meant as a number.
 func (e *Event) guessNumber(channel, text string) {
-	if decimalComma.MatchString(text) {
+	if strings.Contains(text, ",") && decimalComma.MatchString(text) {
 		e.problem("comma", 0, "The channel %s has a comma in its number. It is recorded as text, which plots and alarms ignore. "+
 			"Send a JSON number, as in 21.5, or run: %s", QuoteChannel(channel), e.command(channel, "--decimal-mark", DecimalComma))
 		return

@@ -47,6 +47,9 @@ func StaysText(text string) bool {
 // NumberInText reports whether a text is meant as a number, however it is padded or signed.
 func NumberInText(text string) bool {
 	trimmed := strings.TrimSpace(text)
+	if trimmed == "" || !strings.Contains("0123456789.nNfFyY", trimmed[len(trimmed)-1:]) { // most texts need no regular expression
+		return false
+	}
 	return len(text) <= MaxLine && numberInText.MatchString(trimmed) && !identifier.MatchString(trimmed)
 }
 

@@ -21,14 +21,14 @@ func isIDField(name string) bool { return namesSensor(name) || mayNameSensor(nam
 
 func namesSensor(field string) bool {
 	switch field {
-	case "sensor", "sensor_id", "sensorId", "device_id", "deviceId", "mac", "MAC", "devEUI", "DevEUI", "dev_eui", "serial", "serial_number":
+	case "sensor", "sensor_id", "sensorId", "device_id", "deviceId", "mac", "MAC", "devEUI", "DevEUI", "dev_eui", "serial_number":
 		return true
 	}
 	return false
 }
 
 func mayNameSensor(field string) bool {
-	return field == "id" || field == "ID" || field == "name" || field == "room"
+	return field == "id" || field == "ID" || field == "name" || field == "room" || field == "serial"
 }
 
 // idsIn returns the values that may name an event's sensor. A list of events has no single one.
