@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -88,6 +89,14 @@ func (f displayFlags) apply(c *cobra.Command, d *client.ChannelDisplay) (err err
 	}
 	takeIf(c.Flags().Changed("formula"), &d.Formula, &f.formula)
 	takeIf(c.Flags().Changed("max-age") || formulaOf(*d) == "", &d.MaxAge, f.maxAge)
+	units, err := formula.ParseUnits(c.Flag("formula-units").Value.String())
+	if err != nil {
+		return err
+	}
+	if len(units) > 0 && d.FormulaUnits == nil {
+		d.FormulaUnits = map[string]string{}
+	}
+	maps.Copy(d.FormulaUnits, units)
 	if formulaOf(*d) == "" && (f.try != "" || !f.since.IsZero()) {
 		return errs.E(errs.Invalid, "--try and --since are for a computed channel; give it a --formula")
 	}
@@ -136,6 +145,7 @@ func typeChannel(e *env) *cobra.Command {
 		c.Flags().String(flag.name, "", flag.usage)
 	}
 	c.Flags().StringVar(&f.formula, "formula", "", "compute it from other channels and the metadata, as in p1 + p2")
+	c.Flags().String("formula-units", "", "the units that the formula's numbers are in, as in fan=W (default: as before, or those of the channels)")
 	c.Flags().StringVar(&f.maxAge, "max-age", "", "how old the formula's inputs may be (default: until their device is silent; without --reports, 20m at least)")
 	c.Flags().StringVar(&f.past, "past", "", "readings and limits from before a change of unit or scale: convert them, same if they were right all along, or undo a convert")
 	c.Flags().Var(&f.changedAt, "changed-at", "when the devices changed to this unit, if that was earlier: a time or a date")
@@ -150,7 +160,7 @@ func typeChannel(e *env) *cobra.Command {
 		if f.replace && f.since.IsZero() {
 			return usage(c, "--replace goes with --since")
 		}
-		others := []string{"label", "unit", "decimals", "states", "reset", "formula", "max-age", "try", "since", "past", "changed-at"}
+		others := []string{"label", "unit", "decimals", "states", "reset", "formula", "formula-units", "max-age", "try", "since", "past", "changed-at"}
 		if !slices.ContainsFunc(others, c.Flags().Changed) && !changesMeaning(c) {
 			return answerOf(r.api().ListChannelDisplays(ctx, r.org, a[0])).print(e, e.printDisplays)
 		}

@@ -3,6 +3,8 @@ package formula
 import (
 	"cmp"
 	"encoding/json"
+	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -173,4 +175,29 @@ func DescribeUnits(units map[string]string) string {
 	}
 	slices.Sort(parts)
 	return strings.Join(parts, ", ")
+}
+
+// FormatUnits writes Formula.Units as people type them, as in "fan=W,total=kW".
+func FormatUnits(units map[string]string) string {
+	var parts []string
+	for _, channel := range slices.Sorted(maps.Keys(units)) {
+		parts = append(parts, channel+"="+units[channel])
+	}
+	return strings.Join(parts, ",")
+}
+
+// unitPair finds the first part of FormatUnits. The channel may have labels, with their own commas.
+var unitPair = regexp.MustCompile(`^((?:\[[^\]]*\]|[^=,\[])+)=([^=,]+)(?:,|$)`)
+
+// ParseUnits reverses FormatUnits.
+func ParseUnits(text string) (map[string]string, error) {
+	units := map[string]string{}
+	for text = strings.TrimSpace(text); text != ""; {
+		pair := unitPair.FindStringSubmatch(text)
+		if pair == nil {
+			return nil, errs.E(errs.Invalid, "formula_units must be channels with their units, as in fan=W,heater=kW")
+		}
+		units[strings.TrimSpace(pair[1])], text = strings.TrimSpace(pair[2]), text[len(pair[0]):]
+	}
+	return units, nil
 }

@@ -209,7 +209,7 @@ func (l *workerLink) end(ctx context.Context, report stepReport) (stepReply, err
 	if announce := r.s.onDigest.Load(); announce != nil && len(report.Digest) == len(Digest{}) {
 		(*announce)(r.org, (*Digest)(report.Digest))
 	}
-	found := findings{units: report.Units}
+	found := findings{units: report.Units, replaced: report.Replaced}
 	for _, p := range report.Problems {
 		found.problems = append(found.problems, problem{p.Source, p.Kind, p.Problem})
 	}

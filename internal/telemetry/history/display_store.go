@@ -97,7 +97,7 @@ func (s *Service) SetTypeDisplaysWithPast(
 		if before, after, err = writeDisplays(ctx, tx, org, typ, displays); err != nil {
 			return err
 		}
-		if err := pinNamedUnits(ctx, tx, org, typ, before, after); err != nil {
+		if err := setDefaultUnits(ctx, tx, org, typ, before, after); err != nil {
 			return err
 		}
 		if formulas, err = checkFormulas(before, after, channels, allowed); err != nil {
@@ -175,7 +175,7 @@ func (s *Service) SetTypeDisplaysWithPast(
 		for _, text := range warnings {
 			warning.From(ctx).Add(text)
 		}
-		warnOfKeptUnits(ctx, displays, after)
+		warnOfKeptUnits(ctx, displays, before, after)
 		defer warnOfReaders(ctx, after, formulas)
 	}
 	if err == nil && len(formulas) > 0 {
@@ -210,7 +210,7 @@ func writeDisplays(
 	}
 	for channel, d := range some {
 		d.Meaning = changedMeaning(before[channel].Meaning, d.Meaning)
-		d.Formula = changedFormula(before[channel].Formula, d.Formula, resource.IsApplying(ctx))
+		d.Formula = changedFormula(channel, before[channel].Formula, d.Formula)
 		d.Unscaled = before[channel].Unscaled
 		if err := writeDisplay(ctx, tx, org, typ, channel, d); err != nil {
 			return nil, nil, err

@@ -168,7 +168,7 @@ func (b *batch) add(source string, e *reading.Event, received int64) {
 		}
 		b.readings = append(b.readings, tsdb.Reading{Name: tsdb.Name{Source: source, Channel: v.Channel},
 			Time: cmp.Or(v.Time, received), Nanos: v.Nanos, Arrival: v.Time == 0, Arrived: received,
-			Value: v.Number, Residue: v.Residue, Text: v.Text, Unit: unit})
+			Value: v.Number, Residue: v.Residue, Text: v.Text, Unit: unit, IsAmount: v.Time != 0 && e.IsAmount(v.Channel)})
 	}
 	if len(e.Values) > 0 {
 		b.eventEnds = append(b.eventEnds, len(b.readings))

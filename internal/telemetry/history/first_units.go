@@ -69,8 +69,10 @@ func (s *Service) followFirstUnit(ctx context.Context, tx *store.Tx, org auth.Or
 	}
 	usual := sync.OnceValues(func() (string, error) {
 		named, err := ReadNamedUnits(ctx, tx, org, u.typ, u.channel)
-		commonest, _ := commonestUnit(named)
-		return cmp.Or(commonest, u.unit), err
+		if commonest, _ := commonestUnit(named); unit.IsKnown(commonest) {
+			return commonest, err
+		}
+		return u.unit, err
 	})
 	meanings := meaningsOf(displays)
 	for _, channel := range slices.Sorted(maps.Keys(displays)) {

@@ -11,7 +11,7 @@ import (
 )
 
 // A bad value, such as NaN or a missing value, is no reading. Yet it ends the value before it, so it is recorded in the
-// channel's formula.FailureChannel: each one that a formula would have read, and otherwise the first of a series.
+// channel's formula.FailureChannel: each one that a formula would have read, and the first of a series if its type describes the channel.
 
 // maxFailing bounds the memory of a failingChannels. Beyond it, each bad value is recorded.
 const maxFailing = 1_000_000
@@ -43,9 +43,10 @@ func (in *intake) markFailures(source string, e *reading.Event) {
 		return
 	}
 	var p *formula.Program
+	var meanings reading.Meanings
 	if typ, _, _ := strings.Cut(source, ":"); in.settings.Table.IsDevice(source) {
 		in.programs.follow(in)
-		p = in.programs.byType[typ]
+		p, meanings = in.programs.byType[typ], in.meanings[typ]
 	}
 	if f.all == nil {
 		f.all = map[uint64]bool{}
@@ -57,7 +58,8 @@ func (in *intake) markFailures(source string, e *reading.Event) {
 	for _, v := range e.Failed {
 		plain, _ := reading.CutOriginLabels(v.Channel)
 		isRead := p != nil && (p.Watches(v.Channel) || p.Watches(plain))
-		if f.all[keyOf(v.Channel)] && !isRead || len(formula.FailureChannel(v.Channel)) > reading.MaxName {
+		isFirst := meanings.Of(v.Channel) != nil && !f.all[keyOf(v.Channel)]
+		if !isFirst && !isRead || len(formula.FailureChannel(v.Channel)) > reading.MaxName {
 			continue
 		}
 		if len(f.all) < maxFailing && !hasGood[v.Channel] { // a list may have later, good values

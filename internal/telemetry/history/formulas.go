@@ -100,7 +100,7 @@ func (s *Service) checkTakeOver(ctx context.Context, org auth.OrgID, typ string,
 		if f := displays[channel].Formula; f == nil || f.Text == "" || before[channel].Formula != nil {
 			continue
 		}
-		s.AwaitUnits(ctx, org) // also for pinNamedUnits
+		s.AwaitUnits(ctx, org) // also for setDefaultUnits
 		err := s.Store.Latest(ctx, org, channel, func(some []tsdb.Latest) error {
 			if slices.ContainsFunc(some, isSent) {
 				return errFound
@@ -288,19 +288,17 @@ func (s *Service) TryFormula(
 	}
 	d := displays[channel]
 	d.Unit = cmp.Or(draft.Unit, d.Unit)
-	d.Formula = cmp.Or(changedFormula(d.Formula, draft.Formula, false), draft.Formula)
+	d.Formula = cmp.Or(changedFormula(channel, d.Formula, draft.Formula), draft.Formula)
 	displays[channel] = d
 	if err := d.Check(); err != nil {
 		return x, err
 	}
-	if len(d.Formula.Units) == 0 { // as pinNamedUnits will do
-		units, err := store.Read(iam.ForOrg(ctx, org), s.DB, func(tx *store.Tx) (map[string]string, error) {
-			return namedInputUnits(ctx, tx, org, typ, displays, channel)
-		})
-		if err != nil {
-			return x, err
-		}
-		d.Formula.Units = units
+	err = s.DB.View(iam.ForOrg(ctx, org), func(tx *store.Tx) (err error) {
+		displays[channel], err = withDefaultUnits(ctx, tx, org, typ, displays, channel)
+		return err
+	})
+	if err != nil {
+		return x, err
 	}
 	if _, err := checkFormulas(nil, displays, []string{channel}, rbac.Of(rbac.DeviceRead)); err != nil {
 		return x, err

@@ -98,6 +98,7 @@ type batchStore interface {
 type findings struct {
 	problems []problem
 	units    []namedUnit
+	replaced []latePeriod // in which amounts have replaced others
 }
 
 type namedUnit struct {
@@ -420,6 +421,9 @@ func (f *findings) addOutcomes(b *batch, outcomes []tsdb.Outcome) {
 	for i, outcome := range outcomes {
 		if unit, named := b.units[i]; named && outcome.Kept() {
 			f.units = append(f.units, namedUnit{b.readings[i].Name, unit, b.readings[i].Time})
+		}
+		if r := &b.readings[i]; outcome == tsdb.Replacing {
+			f.replaced = append(f.replaced, latePeriod{r.Source, r.Time, r.Time})
 		}
 		if outcome == tsdb.Stored {
 			continue

@@ -164,7 +164,11 @@ func (s *Service) computeLateSlice(ctx context.Context, org auth.OrgID, now time
 	var failure error
 	for _, p := range due {
 		x := lateComputation{s: s, org: org, latePeriod: p, oldest: now.AddDate(0, 0, -int(set.Keep.Raw)).UnixMilli()}
-		if err := x.run(ctx); err != nil {
+		err := x.run(ctx)
+		if err == nil {
+			err = s.dropReplacedAmounts(ctx, org, p)
+		}
+		if err != nil {
 			failed, failure = append(failed, p.Source), err
 		} else {
 			done, found.problems = append(done, p.Source), append(found.problems, x.problems...)

@@ -153,9 +153,9 @@ func withDerived(displays map[string]Display) map[string]Display {
 	return displays
 }
 
-// changedFormula is changedMeaning for a formula. The units of a formula stay with its text, so a program that does not know them
-// keeps them, and one that sends them back with a new text resets them. Only a configuration file means them as they are written.
-func changedFormula(before, change *reading.Formula, fromFile bool) *reading.Formula {
+// changedFormula is changedMeaning for a formula. It keeps the units of the channels that it still has, unless the change states some.
+// So fan > 1600 means W as fan > 1500 did, although the channel has changed to kW.
+func changedFormula(channel string, before, change *reading.Formula) *reading.Formula {
 	switch {
 	case change == nil:
 		return before
@@ -163,12 +163,18 @@ func changedFormula(before, change *reading.Formula, fromFile bool) *reading.For
 		return nil
 	}
 	f := &reading.Formula{Text: change.Text, MaxAge: change.MaxAge}
-	switch {
-	case len(change.Units) == 0 && before != nil && before.Text == f.Text:
-		f.Units = before.Units
-	case len(change.Units) == 0:
-	case before == nil || before.Text == f.Text || fromFile || !maps.Equal(before.Units, change.Units):
-		f.Units = change.Units
+	units := change.Units
+	if len(units) == 0 && before != nil {
+		units = before.Units
+	}
+	p, err := formula.CompileOne(reading.Meanings{channel: {Formula: f}}, channel)
+	for name, u := range units {
+		if err == nil && slices.Contains(p.Channels, name) {
+			if f.Units == nil {
+				f.Units = map[string]string{}
+			}
+			f.Units[name] = u
+		}
 	}
 	return f
 }

@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -42,7 +43,7 @@ func ReadNamedUnits(ctx context.Context, tx *store.Tx, org auth.OrgID, typ, chan
 	return units, errs.While("read the units that devices name", err)
 }
 
-// commonestUnit returns the known unit that most sources have, or "". agree reports whether all have it.
+// commonestUnit returns the unit that most sources have, or "". agree reports whether all have it.
 func commonestUnit(named map[string]reading.ChannelUnit) (commonest string, agree bool) {
 	counts := map[string]int{}
 	for _, c := range named {
@@ -50,7 +51,7 @@ func commonestUnit(named map[string]reading.ChannelUnit) (commonest string, agre
 	}
 	units := slices.Sorted(maps.Keys(counts))
 	for _, u := range units {
-		if unit.IsKnown(u) && counts[u] > counts[commonest] {
+		if counts[u] > counts[commonest] {
 			commonest = u
 		}
 	}
@@ -92,7 +93,7 @@ func (x *Redefinition) followNamed(ctx context.Context, tx *store.Tx, channel st
 	if before.Unit == "" && !agree {
 		return x.convertSources(ctx, tx, channel, named, after)
 	}
-	if before.Unit == "" && unit.Converts(commonest, after.Unit) { // a first unit that differs from theirs is a change of unit
+	if before.Unit == "" && !rescaled || before.Unit == "" && unit.Converts(commonest, after.Unit) { // a first unit that differs from theirs is a change of unit
 		before.Unit = commonest
 		x.before[channel] = before
 	}
@@ -148,51 +149,59 @@ func (x *Redefinition) convertSources(ctx context.Context, tx *store.Tx, channel
 	return nil
 }
 
-// pinNamedUnits makes new formulas read each input that has no stated unit in the one that most devices name. So
-// temp > 25 means the same on a device that names another unit. A configuration file must read back what it has written.
-func pinNamedUnits(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, before, after map[string]Display) error {
+// setDefaultUnits applies withDefaultUnits to the new formulas of a type. A configuration file must read back what it has written.
+func setDefaultUnits(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, before, after map[string]Display) (err error) {
 	if resource.IsApplying(ctx) || resource.IsImporting(ctx) {
 		return nil
 	}
 	for _, channel := range slices.Sorted(maps.Keys(after)) {
-		d, was := after[channel], before[channel].Formula
-		if d.Formula == nil || len(d.Formula.Units) > 0 || was != nil && was.Text == d.Formula.Text {
+		is, was := after[channel].Formula, before[channel].Formula
+		if is == nil || was != nil && was.Text == is.Text {
 			continue
 		}
-		units, err := namedInputUnits(ctx, tx, org, typ, after, channel)
-		if err != nil {
+		if after[channel], err = withDefaultUnits(ctx, tx, org, typ, after, channel); err != nil {
 			return err
 		}
-		if len(units) == 0 {
-			continue
-		}
-		d.Formula = &reading.Formula{Text: d.Formula.Text, MaxAge: d.Formula.MaxAge, Units: units}
-		after[channel] = d
-		if err := writeDisplay(ctx, tx, org, typ, channel, d); err != nil {
+		if err := writeDisplay(ctx, tx, org, typ, channel, after[channel]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// namedInputUnits returns the commonest named unit of each input of a formula that has no stated one.
-func namedInputUnits(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, displays map[string]Display, channel string) (map[string]string, error) {
-	units := map[string]string{}
-	p, noProgram := formula.CompileOne(meaningsOf(displays), channel)
+// withDefaultUnits returns the display of a computed channel with the units that nobody has stated.
+//
+// The formula reads an input in the unit that most devices name, so temp > 25 means the same on a device that names another.
+// A sum has the unit of its terms. A product has none, because its factor may be a price.
+func withDefaultUnits(ctx context.Context, tx *store.Tx, org auth.OrgID, typ string, displays map[string]Display, channel string) (Display, error) {
+	d, meanings := displays[channel], meaningsOf(displays)
+	p, noProgram := formula.CompileOne(meanings, channel)
 	if noProgram != nil {
-		return units, nil //nolint:nilerr // checkFormulas refuses it
+		return d, nil //nolint:nilerr // checkFormulas refuses it
 	}
+	units := map[string]string{}
+	maps.Copy(units, d.Formula.Units)
 	for _, input := range p.Channels[1:] {
-		if d := displayOf(displays, input); d.Unit != "" || d.Formula != nil {
+		if own := displayOf(displays, input); own.Unit != "" || own.Formula != nil || units[input] != "" {
 			continue
 		}
 		named, err := ReadNamedUnits(ctx, tx, org, typ, input)
 		if err != nil {
-			return nil, err
+			return d, err
 		}
-		if commonest, _ := commonestUnit(named); commonest != "" {
+		if commonest, _ := commonestUnit(named); unit.IsKnown(commonest) {
 			units[input] = commonest
 		}
 	}
-	return units, nil
+	if len(units) > 0 {
+		d.Formula = &reading.Formula{Text: d.Formula.Text, MaxAge: d.Formula.MaxAge, Units: units}
+	}
+	if d.Unit != "" || unit.InName(channel) != "" || strings.ContainsAny(d.Formula.Text, "*/%") {
+		return d, nil
+	}
+	meanings[channel] = d.forRecording()
+	if p, err := formula.CompileOne(meanings, channel); err == nil {
+		d.Unit = p.Units()[channel]
+	}
+	return d, nil
 }

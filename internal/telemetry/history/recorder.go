@@ -222,6 +222,7 @@ func (r *recorder) absorb(ctx context.Context, f findings, last bool) (told bool
 		r.noteUnit(u.Name, u.ChannelUnit, cmp.Or(u.Time, time.Now().UnixMilli()))
 	}
 	r.saveUnits(lasting)
+	r.noteReplaced(lasting, f.replaced)
 	now := time.Now()
 	for _, p := range f.problems {
 		r.notices.add(p, now)

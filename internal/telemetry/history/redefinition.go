@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
+	"github.com/keepmq/keepmq/internal/base/safetext"
 	"github.com/keepmq/keepmq/internal/base/unit"
 	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam"
@@ -396,12 +397,22 @@ func formulaUnitsField(units map[string]string) string {
 	return "formula_units: {" + strings.Join(pairs, ", ") + "}"
 }
 
-// warnOfKeptUnits tells the author of a configuration file about formulas that keep units which the file lacks.
-func warnOfKeptUnits(ctx context.Context, given, after map[string]Display) {
+// warnOfKeptUnits tells the author of a configuration file about formulas that keep units which the file lacks,
+// and whoever edits a formula about those that are not the channels' own.
+func warnOfKeptUnits(ctx context.Context, given, before, after map[string]Display) {
 	for _, channel := range slices.Sorted(maps.Keys(given)) {
 		f := after[channel].Formula
 		if resource.IsApplying(ctx) && f != nil && len(f.Units) > 0 && given[channel].Formula != nil && len(given[channel].Formula.Units) == 0 {
 			warning.From(ctx).Add("the formula of " + reading.QuoteChannel(channel) + " keeps its units; add " + formulaUnitsField(f.Units) + " to the file")
+		}
+		if was := before[channel].Formula; f == nil || was == nil || was.Text == f.Text {
+			continue
+		}
+		for _, name := range slices.Sorted(maps.Keys(f.Units)) {
+			if own := displayOf(after, name).Unit; own != "" && !SameUnit(own, f.Units[name]) {
+				warning.From(ctx).Add(fmt.Sprintf("the formula still has %s in %s, although that channel is in %s; to change that, set the formula's units to %s",
+					reading.QuoteChannel(name), f.Units[name], own, safetext.ShellWords(name+"="+own)))
+			}
 		}
 	}
 }

@@ -8,9 +8,12 @@ import (
 	"strings"
 
 	"github.com/keepmq/keepmq/internal/base/nameset"
+	"github.com/keepmq/keepmq/internal/base/safetext"
+	"github.com/keepmq/keepmq/internal/base/warning"
 	"github.com/keepmq/keepmq/internal/iam/devices"
 	"github.com/keepmq/keepmq/internal/iam/rbac"
 	"github.com/keepmq/keepmq/internal/iam/selector"
+	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 
 	"github.com/keepmq/keepmq/internal/base/errs"
@@ -242,3 +245,18 @@ func (r *Reader) Limited() bool { return r.reach.All() != nil }
 
 // CoversGroup reports whether the caller reaches every device that a group has or gets.
 func (r *Reader) CoversGroup(id string) bool { return r.reach.CoversGroup(id) }
+
+// WarnOfFurtherSensors adds a warning if the channel's source has further sensors for it, which an answer for the channel leaves out.
+func (c Channel) WarnOfFurtherSensors(ctx context.Context) error {
+	names, err := c.r.store().Names(ctx, c.r.org, c.Source)
+	var further []string
+	for _, name := range names {
+		if plain, labels := reading.CutOriginLabels(name.Channel); plain == c.Channel && labels != "" {
+			further = append(further, name.Channel)
+		}
+	}
+	if len(further) > 0 {
+		warning.From(ctx).Add("this is only the device's first sensor; the others are in " + safetext.Ellipsis(strings.Join(further, ", "), 300))
+	}
+	return err
+}

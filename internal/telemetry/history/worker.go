@@ -316,7 +316,8 @@ func (w *worker) endStep(_ context.Context, stored []tsdb.Reading, last bool) (t
 	due := w.due.Swap(false)
 	report.Problems = mergeProblems(found.problems)
 	report.Units = withoutRepeatedBooleans(found.units)
-	if !due && !last && !report.Failed && report.Digest == nil && len(report.Problems)+len(report.Units) == 0 {
+	report.Replaced = found.replaced
+	if !due && !last && !report.Failed && report.Digest == nil && len(report.Problems)+len(report.Units)+len(report.Replaced) == 0 {
 		return true
 	}
 	report.Last = last

@@ -86,6 +86,7 @@ type batchTerms struct {
 type stepReport struct {
 	Problems []reportedProblem `cbor:",omitempty"`
 	Units    []namedUnit       `cbor:",omitempty"`
+	Replaced []latePeriod      `cbor:",omitempty"`
 	Digest   []byte            `cbor:",omitempty"`
 	Failed   bool              `cbor:",omitempty"` // readings that were judged will come again
 	Buffered bool              `cbor:",omitempty"` // the readings wait in the write buffer

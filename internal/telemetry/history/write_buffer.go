@@ -184,6 +184,7 @@ func (in *intake) closeBuffer() error {
 	}
 	found, lost, err := in.buffer.close()
 	in.findings.units = append(in.findings.units, found.units...)
+	in.findings.replaced = append(in.findings.replaced, found.replaced...)
 	in.findings.problems = append(in.findings.problems, found.problems...)
 	if err != nil {
 		in.located = false

@@ -81,6 +81,12 @@ func (e *Event) UnitOf(channel string) string {
 	return e.announced[channel]
 }
 
+// IsAmount reports whether a channel is stated to have amounts for intervals.
+func (e *Event) IsAmount(channel string) bool {
+	m := e.meanings.Of(channel)
+	return m != nil && m.Kind == KindAmount
+}
+
 // Announce gives an event the units that its device has named in earlier messages, by channel.
 func (e *Event) Announce(units map[string]string) { e.announced = units }
 

@@ -7,7 +7,7 @@ import (
 )
 
 // A field such as id may name one of several sensors, or number the messages. A second id is taken for another sensor if the field's name
-// says so, as mac does, if the event is from rtl_433, or if the first id has come with different values. Otherwise that is clear only once
+// says so, as mac does, if the first id has no digits or has come with different values, or if the event is from rtl_433. Otherwise that is clear only once
 // an id comes back after another.
 
 // maxIDLogs bounds the sources whose changing ids are followed at one time.
@@ -147,7 +147,8 @@ func (l *idLogs) note(key uint64, id Value, values []Value) (first string, found
 	last, known := l.last[key]
 	switch {
 	case !known && len(l.last) < maxSources:
-		isSensor := namesSensor(id.Channel) || isFromRadio(values)
+		isName := id.Text != "" && !strings.ContainsAny(id.Text, "0123456789")
+		isSensor := namesSensor(id.Channel) || isName || isFromRadio(values)
 		l.last[key] = lastID{now, contentOf(values), isSensor, idLabel(id, values)}
 		return "", false
 	case !known, last.hash == 0:

@@ -19,7 +19,7 @@ const maxHead = 16 << 10
 // An Outcome says what Append did with a reading. The values are sent between processes.
 type Outcome byte
 
-// The outcomes. Up to Moved, the history has the reading.
+// The outcomes. Up to Moved, and with Replacing, the history has the reading.
 const (
 	Stored     Outcome = iota
 	Repeated           // it was there already
@@ -29,10 +29,11 @@ const (
 	Crowded            // its time has MaxPerTime values
 	NoChannel          // it would exceed MaxPerSource or the organisation's limit
 	OverQuota          // the organisation has used its bytes; see quotaFor
+	Replacing          // it is stored, after another value at its time, and has Reading.IsAmount
 )
 
 // Kept reports whether the history has the reading.
-func (o Outcome) Kept() bool { return o <= Moved }
+func (o Outcome) Kept() bool { return o <= Moved || o == Replacing }
 
 // Append durably stores readings, together with the caller's position in its queue, if given.
 // It returns the outcome of each reading. Only a call without readings sets the position back.
@@ -188,7 +189,7 @@ func (a *appender) add(r *Reading) Outcome {
 	}
 	e := entry{channel: id, arrived: r.Arrived, arrival: r.Arrival}
 	outcome := a.place(h, id, r, &e.point)
-	if overQuota && (outcome == Stored || outcome == Moved) {
+	if overQuota && (outcome == Stored || outcome == Moved || outcome == Replacing) {
 		outcome = OverQuota
 	}
 	e.store = outcome.Kept() && outcome != Repeated
@@ -238,6 +239,9 @@ func (a *appender) place(h *head, id int64, r *Reading, p *Point) Outcome {
 		return Stored
 	}
 	outcome := a.lookup(h, id).classify(*p)
+	if r.IsAmount && (outcome == Returned || outcome == Stored && a.lookup(h, id).has(p.instant())) {
+		return Replacing
+	}
 	if outcome == Crowded && r.Arrived != 0 {
 		p.Time, p.Nanos = r.Arrived, 0
 		a.atArrival(h, id, p)

@@ -30,6 +30,12 @@ const (
 	packedWeight
 )
 
+// These flags are those of a packed reading.
+const (
+	packedArrival = 1 << iota
+	packedAmount
+)
+
 func flagIf(set bool, flag byte) byte {
 	if set {
 		return flag
@@ -179,7 +185,7 @@ func (all PackedReadings) MarshalBinary() ([]byte, error) {
 		b = packIntegers(b, r.Time, int64(r.Nanos), int64(r.Residue), r.Arrived, int64(r.Resent))
 		b = packFloats(b, r.Value)
 		b = appendText(b, r.Text)
-		b = append(b, flagIf(r.Arrival, 1))
+		b = append(b, flagIf(r.Arrival, packedArrival)|flagIf(r.IsAmount, packedAmount))
 	}
 	return b, nil
 }
@@ -191,7 +197,9 @@ func (all *PackedReadings) UnmarshalBinary(b []byte) error {
 	*all = unpackList(&d, nil, func(r *Reading) {
 		d.unpackName(&name)
 		*r = Reading{Name: name, Time: d.signed(), Nanos: int32(d.signed()), Residue: int16(d.signed()), Arrived: d.signed(),
-			Resent: uint64(d.signed()), Value: d.unpackFloat(), Text: d.text(), Arrival: d.number() != 0}
+			Resent: uint64(d.signed()), Value: d.unpackFloat(), Text: d.text()}
+		flags := d.number()
+		r.Arrival, r.IsAmount = flags&packedArrival != 0, flags&packedAmount != 0
 	})
 	return d.err
 }

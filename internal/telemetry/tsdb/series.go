@@ -47,6 +47,8 @@ type Reading struct {
 	Text    string
 	Arrived int64 // when its event arrived, in Unix milliseconds; 0 if it is imported
 
+	// IsAmount asks for the outcome Replacing.
+	IsAmount bool `cbor:",omitempty"`
 	// Unit is the one that its source has named for the channel, if any. It is for alarms, and is not stored with the reading.
 	Unit string `cbor:"-"`
 

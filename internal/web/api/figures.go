@@ -81,6 +81,9 @@ func (s *server) listReadings(ctx context.Context, actor iam.Actor, in *InFigure
 	if err != nil {
 		return nil, err
 	}
+	if err := c.WarnOfFurtherSensors(ctx); err != nil {
+		return nil, err
+	}
 	if err := c.WarnOfEarlierUnit(ctx, q.From); err != nil {
 		return nil, err
 	}

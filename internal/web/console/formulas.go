@@ -13,6 +13,7 @@ import (
 	"github.com/keepmq/keepmq/internal/device/jsonata"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
+	"github.com/keepmq/keepmq/internal/telemetry/formula"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
 	recorded "github.com/keepmq/keepmq/internal/telemetry/reading"
 )
@@ -69,6 +70,10 @@ func (s *server) showFormula(w http.ResponseWriter, r *http.Request, actor iam.A
 		{Name: "max_age", Label: "Oldest input", Value: f.MaxAge, Optional: true,
 			Hint: "A time in s, min or h. Without it, four of a channel's stated intervals, or else from 20 min on, by its rhythm."},
 		{Name: "device", Label: "Device to try it on", Value: device, Optional: true},
+	}
+	if units := cmp.Or(d.Formula, &recorded.Formula{}).Units; len(units) > 0 {
+		p.Form = slices.Insert(p.Form, 2, input{Name: "formula_units", Label: "Units in the formula", Optional: true,
+			Value: cmp.Or(posted(r, "formula_units"), formula.FormatUnits(units)), Hint: "The formula's numbers are in these units, whichever the channels have."})
 	}
 	if p.Saved {
 		p.Form = append(p.Form, pastInput(r))
@@ -154,6 +159,9 @@ func (s *server) saveFormula(r *http.Request, actor iam.Actor, org auth.OrgID) e
 		return errs.E(errs.Conflict, "channel has a formula already, so choose another name, or open that one from the type's channels")
 	}
 	d.Formula = new(postedFormula(r))
+	if d.Formula.Units, err = formula.ParseUnits(posted(r, "formula_units")); err != nil {
+		return err
+	}
 	if posted(r, "unit") != "" || !adds && r.PostForm.Has("unit") {
 		d.Unit = posted(r, "unit")
 	}

@@ -30,6 +30,8 @@ func TestFormulasAreComputedForEachSensor(t *testing.T) {
 	d.has("a", "total", "1", "2")
 	d.has("a", "total[sensor_id=2]", "10", "110", "120")
 	d.shows(`active .*Thawed.*warm\[sensor_id=2\]`, "alarm list")
+	d.Typed("history query plug:a n", `only the device's first sensor; the others are in n\[sensor_id=2\]`)
+	d.Get("(?s).*only the first sensor", "/api/v1/orgs/"+d.Org+"/prometheus/api/v1/query?query=max(n)", "Authorization", "Bearer "+d.API.Token())
 }
 
 func TestThePriceOfAmountsIsAnAmount(t *testing.T) {
@@ -43,7 +45,9 @@ func TestThePriceOfAmountsIsAnAmount(t *testing.T) {
 	for _, x := range [][2]int64{{0, 2}, {900, 4}, {900, 6}, {1800, 8}} { // the second is corrected
 		d.send("a", fmt.Sprintf(`"ts": %d, "used": %d`, start+x[0], x[1]))
 	}
-	d.has("a", "total", "2", "6", "8", "16")
+	d.has("a", "used", "2", "6", "8")
+	d.has("a", "cost", "1", "3", "4")
+	d.has("a", "total", "2", "8", "16")
 	d.Typed("history list plug:a", `(?s)cost .* amount for an interval.*load .* measurement`)
 	d.Typed("history query plug:a cost --since 2h --figure sum", ` 8\b`)
 }

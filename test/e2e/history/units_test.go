@@ -184,3 +184,30 @@ func TestABacklogHasTheUnitOfItsTime(t *testing.T) {
 	d.send("a", `"power": 0.6`)
 	d.has("a", "power", "0.4", "0.5", "0.6")
 }
+
+func TestAnEditedFormulaKeepsItsUnits(t *testing.T) {
+	t.Parallel()
+	d := newUnitFixture(t)
+	d.Typed("type channel plug fan --unit W", "")
+	d.Typed("type channel plug heater --unit kW", "")
+	d.Typed("type channel plug all --formula fan+heater", `all +W `)
+	d.Typed("type channel plug high --formula fan>1500", "")
+	d.send("a", `"fan": 2000, "heater": 1`)
+	d.has("a", "all", "3000")
+	d.Typed("type channel plug fan --unit kW --scale 0.001", "")
+	d.Typed("type channel plug high --formula fan>1600", `still has "fan" in W`)
+	d.send("a", `"fan": 2000, "heater": 1`)
+	d.has("a", "high", "1", "1")
+	d.Typed("type channel plug high --formula fan>2.5 --formula-units fan=kW", "^CHANNEL")
+	d.send("a", `"fan": 2000, "heater": 1`)
+	d.has("a", "high", "1", "1", "0")
+	d.Typed("type channel plug high --formula-units kW", "as in fan=W")
+}
+
+func TestAUnitOverAnUnknownOneIsAskedAbout(t *testing.T) {
+	t.Parallel()
+	d := newUnitFixture(t)
+	d.send("a", `"gas": 20, "$meta": {"units": {"gas": "therm"}}`)
+	d.Typed("alarm rule create Much --type plug --channel gas --above 30", "")
+	d.Typed("type channel plug gas --unit kWh", "from therm to kWh, which affects .*Much")
+}

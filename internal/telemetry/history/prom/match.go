@@ -3,7 +3,10 @@ package prom
 import (
 	"context"
 	"errors"
+	"fmt"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/prometheus/common/model"
@@ -11,6 +14,7 @@ import (
 
 	choice "github.com/keepmq/keepmq/internal/iam/selector"
 	"github.com/keepmq/keepmq/internal/telemetry/history"
+	recorded "github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/tsdb"
 )
 
@@ -68,7 +72,34 @@ func (s *source) scopeOf(ctx context.Context, matchers []*labels.Matcher) (sc sc
 			sc.series += c.Sources
 		}
 	}
-	return sc, nil
+	if s.plan == nil {
+		return sc, nil
+	}
+	return sc, s.warnOfFurtherSensors(ctx, sc, candidates)
+}
+
+// warnOfFurtherSensors warns if a selector matches a channel, but not the further sensors that its devices have for it.
+func (s *source) warnOfFurtherSensors(ctx context.Context, sc scope, candidates []tsdb.ChannelName) error {
+	matched := map[string]bool{}
+	for _, m := range sc.metrics {
+		matched[m.channel] = true
+	}
+	for _, c := range candidates {
+		plain, _ := recorded.CutOriginLabels(c.Channel)
+		if !matched[plain] || matched[c.Channel] {
+			continue
+		}
+		has, err := sc.fleet.HasChannel(ctx, c.Channel)
+		if err != nil {
+			return err
+		}
+		if has {
+			pattern := strconv.Quote(regexp.QuoteMeta(plain) + `(\[.*)?`)
+			s.warn(fmt.Sprintf("%s has only the first sensor of each device. For all sensors, select {channel=~%s}.", metricName(plain), pattern))
+			delete(matched, plain)
+		}
+	}
+	return nil
 }
 
 // fleetOf returns the sources within reach, or only those that a selector spells out.
