@@ -19,8 +19,11 @@ type definition struct {
 // sizes has the units of each quantity, with the spellings of SenML. Case matters: mW is not MW.
 // Units that mean different things, such as gal, t, C and F, are left out.
 var sizes = map[string]map[string]float64{
-	"power":           {"mW": 1e-3, "W": 1, "kW": 1e3, "MW": 1e6, "GW": 1e9},
-	"energy":          {"J": 1, "kJ": 1e3, "MJ": 1e6, "GJ": 1e9, "Ws": 1, "Wmin": 60, "mWh": 3.6, "Wh": 3.6e3, "kWh": 3.6e6, "MWh": 3.6e9, "GWh": 3.6e12, "TWh": 3.6e15},
+	"power": {"mW": 1e-3, "W": 1, "kW": 1e3, "MW": 1e6, "GW": 1e9},
+	"energy": {
+		"J": 1, "kJ": 1e3, "MJ": 1e6, "GJ": 1e9, "Ws": 1, "Wmin": 60,
+		"mWh": 3.6, "Wh": 3.6e3, "kWh": 3.6e6, "MWh": 3.6e9, "GWh": 3.6e12, "TWh": 3.6e15,
+	},
 	"apparent power":  {"VA": 1, "kVA": 1e3, "MVA": 1e6},
 	"reactive power":  {"var": 1, "kvar": 1e3, "Mvar": 1e6, "VAr": 1, "kVAr": 1e3},
 	"reactive energy": {"varh": 1, "kvarh": 1e3, "Mvarh": 1e6},

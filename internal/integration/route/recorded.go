@@ -17,8 +17,8 @@ const (
 	maxSourceSenders = 256
 	// idSightings is how often an id makes a route ask. The history may give it a label only when it comes back.
 	idSightings = 3
-	// labelsHoldFor is how long an answer with labels is used. A sensor loses its label if it has replaced another.
-	labelsHoldFor = time.Minute
+	// answerHoldsFor is how long an answer that changes readings is used. A sensor or a whole device may have been replaced.
+	answerHoldsFor = time.Minute
 )
 
 // recordedState is what a stage knows of the history's decisions.
@@ -40,6 +40,7 @@ type recordedState struct {
 type recordedSource struct {
 	reading.Recorded
 	asked     time.Time
+	converts  bool             // its numbers have needed converting
 	batch     int              // in which it was asked
 	sightings map[uint64]uint8 // by Event.Sender
 }
@@ -67,8 +68,8 @@ func (c *recordedState) follow(meanings reading.TypeMeanings, source string, e *
 		enough = idSightings
 	}
 	isNew := known.sightings[shape+id] < enough && len(known.sightings) < maxSourceSenders
-	mayChange := len(known.Labelled) > 0 || len(known.sightings) == maxSourceSenders
-	if c.ask != nil && known.batch != c.number && (isNew || e.HasLastingUnits() || mayChange && time.Since(known.asked) > labelsHoldFor) {
+	mayChange := len(known.Labelled) > 0 || known.converts || len(known.sightings) == maxSourceSenders
+	if c.ask != nil && known.batch != c.number && (isNew || e.HasLastingUnits() || mayChange && time.Since(known.asked) > answerHoldsFor) {
 		if err := c.refresh(source, known); err != nil {
 			return reading.Recorded{}, err
 		}
@@ -77,7 +78,7 @@ func (c *recordedState) follow(meanings reading.TypeMeanings, source string, e *
 		known.sightings[shape+id]++
 		c.senders++
 	}
-	c.origins.Follow(source, e, &known.Recorded)
+	known.converts = c.origins.Follow(source, e, &known.Recorded) || known.converts
 	return known.Recorded, nil
 }
 

@@ -434,6 +434,13 @@ func (r Rule) following(ctx context.Context, tx *store.Tx, x *history.Redefiniti
 	switch {
 	case !step.ChangesNumbers():
 		return r, nil
+	case r.Unit == "" && r.Source != "" && step.From == "" && step.ConvertsSources:
+		named, err := history.ReadNamedUnits(ctx, tx, x.Org, x.Type, r.Channel)
+		if own := named[r.Source].Unit; unit.Converts(own, step.To) {
+			r.Unit = own
+			x.Pinned(ctx, r.dependent(), "unit: "+r.Unit)
+		}
+		return r, err
 	case r.Unit == "" && !isConfined:
 		return r.pinned(ctx, tx, x, step)
 	case r.Unit != "" && (!isConfined || !history.SameUnit(r.Unit, step.From)):

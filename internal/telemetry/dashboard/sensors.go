@@ -57,7 +57,8 @@ func (l *loader) withFurtherSensors(ctx context.Context, c *Content) (all []Pane
 				continue
 			}
 			sensor := source
-			if sensor.Channel = channel; sensor.Label != "" {
+			sensor.Channel = channel
+			if sensor.Label != "" {
 				sensor.Label += " " + strings.TrimPrefix(channel, source.Channel)
 			}
 			all = append(all, sensor)

@@ -44,7 +44,8 @@ func (in *intake) markFailures(source string, e *reading.Event) {
 	}
 	var p *formula.Program
 	var meanings reading.Meanings
-	if typ, _, _ := strings.Cut(source, ":"); in.settings.Table.IsDevice(source) {
+	if in.settings.Table.IsDevice(source) {
+		typ, _, _ := strings.Cut(source, ":")
 		in.programs.follow(in)
 		p, meanings = in.programs.byType[typ], in.meanings[typ]
 	}

@@ -81,7 +81,8 @@ func (s *Service) deviceChanged(ctx context.Context, org auth.OrgID, source stri
 	key, _ := storedName(lineages, source)
 	r.storing.Lock()
 	defer r.storing.Unlock()
-	if r.calculator.forgetDevice(key); r.calculator.hasSensors {
+	r.calculator.forgetDevice(key)
+	if r.calculator.hasSensors {
 		r.calculator.forget()
 	}
 }

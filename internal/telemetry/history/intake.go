@@ -73,7 +73,6 @@ type intakeHost interface {
 	wanted(context.Context) (bool, error)
 	position(context.Context) (uint64, error)
 	resetPosition(context.Context) error
-	readUnits(_ context.Context, sources []string) (sourceUnits, error)
 	// fill passes events to intake.add until the batch is full, and keeps the lineages and meanings current.
 	fill(context.Context, *batch, *consumer.Batch) error
 	// endStep receives the findings, and the readings that the step has stored. It reports whether everything has been passed on.
@@ -84,6 +83,8 @@ type intakeHost interface {
 
 // A batchStore is the part of an intakeHost that stores the readings of a batch.
 type batchStore interface {
+	// readUnits returns the units that the sources of a batch have named.
+	readUnits(_ context.Context, sources []string) (sourceUnits, error)
 	// judge computes the formulas of a batch, shows it to the alarms and, unless that fails, calls keep and tells the dashboards.
 	judge(_ context.Context, _ *batch, keep func() error) (called bool, err error)
 	// append commits a batch that was judged. Any goroutine may call it. The readings may be stored despite an error.
@@ -422,7 +423,8 @@ func (f *findings) addOutcomes(b *batch, outcomes []tsdb.Outcome) {
 		if unit, named := b.units[i]; named && outcome.Kept() {
 			f.units = append(f.units, namedUnit{b.readings[i].Name, unit, b.readings[i].Time})
 		}
-		if r := &b.readings[i]; outcome == tsdb.Replacing {
+		if outcome == tsdb.Replacing {
+			r := &b.readings[i]
 			f.replaced = append(f.replaced, latePeriod{r.Source, r.Time, r.Time})
 		}
 		if outcome == tsdb.Stored {

@@ -60,7 +60,7 @@ func commonestUnit(named map[string]reading.ChannelUnit) (commonest string, agre
 
 // followNamedUnits completes a Redefinition for each channel whose devices name their units.
 func (x *Redefinition) followNamedUnits(ctx context.Context, tx *store.Tx) error {
-	x.before, x.selfConverting = maps.Clone(x.before), map[string]bool{}
+	x.before, x.selfConverting, x.convertsSources = maps.Clone(x.before), map[string]bool{}, map[string]bool{}
 	for _, channel := range slices.Sorted(maps.Keys(x.recorded)) {
 		before, after := displayOf(x.before, channel), displayOf(x.after, channel)
 		if _, rescaled := rescaling(before, after); !rescaled && SameUnit(before.Unit, after.Unit) {
@@ -93,7 +93,7 @@ func (x *Redefinition) followNamed(ctx context.Context, tx *store.Tx, channel st
 	if before.Unit == "" && !agree {
 		return x.convertSources(ctx, tx, channel, named, after)
 	}
-	if before.Unit == "" && !rescaled || before.Unit == "" && unit.Converts(commonest, after.Unit) { // a first unit that differs from theirs is a change of unit
+	if before.Unit == "" && (!rescaled || unit.Converts(commonest, after.Unit)) { // a first unit that differs from theirs is a change
 		before.Unit = commonest
 		x.before[channel] = before
 	}
@@ -141,6 +141,7 @@ func (x *Redefinition) convertSources(ctx context.Context, tx *store.Tx, channel
 		c := UnitChange{Channel: channel, Source: source, At: now, Unit: own.Unit, NextUnit: after.Unit}
 		c.Conversion = conversionBetween(own.Unit, after.Unit)
 		_, rescaled := rescaling(displayOf(x.before, channel), after)
+		x.convertsSources[channel] = true
 		c.converting = own.Sent != "" && !rescaled
 		if err := c.insert(ctx, tx, x.Org); err != nil {
 			return err

@@ -42,11 +42,12 @@ type Redefinition struct {
 	before, after map[string]Display
 	recorded      map[string]recordedChannel // the channels that have readings
 	// selfConverting has the channels whose new readings will be in the new unit without a new scale, so the past follows unasked.
-	selfConverting map[string]bool
-	past           Past
-	importing      bool // the displays of an export arrive in several requests
-	objections     []finding
-	notes          []finding
+	selfConverting  map[string]bool
+	convertsSources map[string]bool // see UnitStep
+	past            Past
+	importing       bool // the displays of an export arrive in several requests
+	objections      []finding
+	notes           []finding
 }
 
 // A finding is a message about some dependents. Its format has one verb, for their names.
@@ -80,6 +81,9 @@ type UnitStep struct {
 	// Conversion turns a number in From into To. Its Factor is 0 if there is no such conversion.
 	Conversion tsdb.Conversion
 
+	// ConvertsSources says that devices have named different units, and that some of them change to To.
+	ConvertsSources bool
+
 	rescaled bool   // the scale or the offset changes
 	fitting  string // the flags that give the scale and the offset for the new unit, if there are any
 }
@@ -96,7 +100,7 @@ func (s UnitStep) Difference(v float64) float64 {
 func (x *Redefinition) Step(channel string) UnitStep {
 	c, _ := x.changeOf(channel)
 	before := displayOf(x.before, channel)
-	step := UnitStep{Channel: channel, From: c.Unit, To: c.NextUnit, Conversion: c.Conversion}
+	step := UnitStep{Channel: channel, From: c.Unit, To: c.NextUnit, Conversion: c.Conversion, ConvertsSources: x.convertsSources[channel]}
 	_, step.rescaled = rescaling(before, displayOf(x.after, channel))
 	if before.Formula == nil && unit.Converts(c.Unit, c.NextUnit) {
 		step.fitting = fittingFlags(cmp.Or(before.Meaning, &reading.Meaning{}), c.Conversion)
@@ -196,10 +200,10 @@ func (x *Redefinition) CannotConvert(step UnitStep, d resource.Dependent) {
 func (x *Redefinition) Exports(d resource.Dependent) {
 	for _, channel := range slices.Sorted(maps.Keys(x.recorded)) {
 		step := x.Step(channel)
-		if step.Effect != Converted || x.importing {
+		if step.Effect != Converted && !step.ConvertsSources || x.importing {
 			continue
 		}
-		rest := fmt.Sprintf(", but the rows that %%s has written stay in %s", literal(cmp.Or(step.From, "the old unit")))
+		rest := fmt.Sprintf(", but the rows that %%s has written stay in %s", literal(cmp.Or(step.From, "the devices' own units")))
 		if x.past == PastUnstated {
 			x.object(d, literal(step.subject())+rest+"; to go ahead, give keepmq type channel --past convert, and then convert those rows yourself")
 			continue

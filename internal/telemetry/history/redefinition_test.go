@@ -109,7 +109,7 @@ func TestFormulasKeepTheirUnits(t *testing.T) {
 	wantUnits("kilo", nil)
 	expect(h.setUnit("p", "kW", 0.001, 0, ""), "")
 	expect(h.restate("kilo", Display{Unit: "kW", Formula: &reading.Formula{Text: "p * 1", Units: map[string]string{"p": "W"}}}, PastStatement{}), "")
-	wantUnits("kilo", nil)
+	wantUnits("kilo", map[string]string{"p": "W"}) // also with a new text
 }
 
 func TestFormulaTakesOverOnlyIfAsked(t *testing.T) {

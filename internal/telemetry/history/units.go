@@ -114,7 +114,8 @@ func (s *Service) storePendingUnits(ctx context.Context, org auth.OrgID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for len(r.units.byChannel) > 0 {
-		if r.writeUnits(life(org)); r.units.failed || ctx.Err() != nil {
+		r.writeUnits(life(org))
+		if r.units.failed || ctx.Err() != nil {
 			return
 		}
 	}

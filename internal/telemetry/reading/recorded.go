@@ -41,8 +41,9 @@ func (e *Event) Sender() (shape, id uint64) {
 	return shape, id
 }
 
-// Follow is Separate for a reader beside the history. It also converts the event's numbers to the units of their channels.
-func (o *Origins) Follow(source string, e *Event, recorded *Recorded) {
+// Follow is Separate for a reader beside the history. It also converts the event's numbers to the units of their channels,
+// and reports whether that has changed any.
+func (o *Origins) Follow(source string, e *Event, recorded *Recorded) (changed bool) {
 	if e.separable {
 		o.lists.keepPositions(SourceKey(source), e)
 	}
@@ -64,9 +65,10 @@ func (o *Origins) Follow(source string, e *Event, recorded *Recorded) {
 		}
 		own := recorded.Units[v.Channel].After(named, e.lastingUnits)
 		if number, converted := own.Convert(v.Number, named, e.meanings.Of(v.Channel)); converted {
-			v.Number, v.Residue = number, 0
+			v.Number, v.Residue, changed = number, 0, true
 		}
 	}
+	return changed
 }
 
 // addLabel gives a label to those channels that are among the labelled ones with it.

@@ -119,7 +119,8 @@ func (w *weigher) weigh(a *aggregation, points []Point) ([]Point, error) {
 	if err := w.read(a, points); err != nil {
 		return nil, err
 	}
-	if w.integrate(len(w.runs)); w.err != nil {
+	w.integrate(len(w.runs))
+	if w.err != nil {
 		return nil, w.err
 	}
 	all := make([]Point, 0, max(len(points), len(w.sums)))
@@ -270,8 +271,8 @@ func (w *weigher) firstText(from, to int64) int64 {
 		}
 		return nil
 	})
-	if !errors.Is(err, errEnough) {
-		w.err = cmp.Or(w.err, err)
+	if err != nil && !errors.Is(err, errEnough) {
+		w.err = err
 	}
 	return to
 }

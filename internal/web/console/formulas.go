@@ -73,7 +73,8 @@ func (s *server) showFormula(w http.ResponseWriter, r *http.Request, actor iam.A
 	}
 	if units := cmp.Or(d.Formula, &recorded.Formula{}).Units; len(units) > 0 {
 		p.Form = slices.Insert(p.Form, 2, input{Name: "formula_units", Label: "Units in the formula", Optional: true,
-			Value: cmp.Or(posted(r, "formula_units"), formula.FormatUnits(units)), Hint: "The formula's numbers are in these units, whichever the channels have."})
+			Value: cmp.Or(posted(r, "formula_units"), formula.FormatUnits(units)),
+			Hint:  "The formula's numbers are in these units, whichever the channels have."})
 	}
 	if p.Saved {
 		p.Form = append(p.Form, pastInput(r))

@@ -211,3 +211,15 @@ func TestAUnitOverAnUnknownOneIsAskedAbout(t *testing.T) {
 	d.Typed("alarm rule create Much --type plug --channel gas --above 30", "")
 	d.Typed("type channel plug gas --unit kWh", "from therm to kWh, which affects .*Much")
 }
+
+func TestARuleForOneDeviceKeepsThatDevicesUnit(t *testing.T) {
+	t.Parallel()
+	d := newUnitFixture(t)
+	d.Typed("device create plug:us", "")
+	d.Typed("alarm rule create Warm --device plug:us --channel inside --above 80", "")
+	d.send("eu", `"inside": "21 °C"`)
+	d.send("us", `"inside": "70 °F"`)
+	d.Typed("type channel plug inside --unit °C", "")
+	d.send("us", `"inside": "86 °F"`)
+	d.shows("active .*Warm.*above 26.6.* °C", "alarm list")
+}

@@ -82,7 +82,8 @@ func (d *routeFixture) awaitNumbers(route string, want ...string) {
 		return len(rows) >= len(want)
 	})
 	slices.Sort(rows)
-	if slices.Sort(want); !slices.Equal(rows, want) {
+	slices.Sort(want)
+	if !slices.Equal(rows, want) {
 		d.T.Fatalf("the table %s has %q, want %q", route, rows, want)
 	}
 }
