@@ -18,6 +18,9 @@ import (
 // noEvent is the outcome of a device's message that is not meant to have readings.
 var noEvent = delivery.Outcome{Verdict: delivery.Filter, Reason: "it has no readings: it is a command, or about a device's presence or settings"}
 
+// onlyMissing is the outcome of a message whose values all mean that there is no reading.
+var onlyMissing = delivery.Outcome{Verdict: delivery.Filter, Reason: "it has only values that its type states to be missing"}
+
 func hasPreset(table *mapping.Table) bool {
 	return slices.ContainsFunc(table.Mapped(), func(typ string) bool { return table.Of(typ).Preset != "" })
 }
@@ -157,6 +160,9 @@ func (s *stage) withReadings(m destination.Message, document []byte, facts topic
 			return delivery.Outcome{Verdict: delivery.Reject, Reason: problem.Text}
 		}
 		lost += problem.Lost
+	}
+	if len(event.Values) == 0 && len(event.Failed) > 0 {
+		return onlyMissing
 	}
 	if transformed {
 		m.Readings = event.Values

@@ -228,6 +228,11 @@ func (r *reporter) readPanel(ctx context.Context, p Panel) (*draft, error) {
 	if len(c.cutNotes) > 0 {
 		d.Notes = append(d.Notes, fmt.Sprintf("its file of readings has room for only %d channels; see the summary file for the others", MaxDevices))
 	}
+	sources, err := l.withFurtherSensors(ctx, &Content{Panel: p})
+	if err != nil {
+		return nil, err
+	}
+	p.Sources = sources
 	fleets, err := l.fleetsOf(ctx, p)
 	if err != nil {
 		return nil, err

@@ -145,6 +145,17 @@ func (l *loader) fillRows(ctx context.Context, c *Content) error {
 			columns = append(columns, source)
 		}
 	}
+	if c.Kind == KindTable {
+		all, err := l.withFurtherSensors(ctx, c)
+		if err != nil {
+			return err
+		}
+		for _, source := range all {
+			if source.Channel != "" && !slices.ContainsFunc(columns, func(s PanelSource) bool { return s.Channel == source.Channel }) {
+				columns = append(columns, source)
+			}
+		}
+	}
 	if c.IsControl() && len(c.Rows) > maxControls {
 		c.Rows = c.Rows[:maxControls]
 		c.note("this has only the first %d devices; choose fewer", maxControls)

@@ -9,7 +9,7 @@ import (
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 )
 
-// maxFurtherSensors is how many labels of one channel a consumption adds up.
+// maxFurtherSensors is how many labels of one channel a consumption, a table or a report has.
 const maxFurtherSensors = 64
 
 // furtherSensors returns the channels in which a fleet has further sensors of a channel, such as kwh[event=shed]: one more than the maximum at most.
@@ -37,6 +37,13 @@ func furtherSensors(ctx context.Context, fleet history.Fleet, channel string) (f
 func (l *loader) withFurtherSensors(ctx context.Context, c *Content) (all []PanelSource, _ error) {
 	for _, source := range c.Sources {
 		all = append(all, source)
+		may, err := l.caller.reader.MayHaveFurtherSensors(ctx, source.Channel)
+		if err != nil {
+			return nil, err
+		}
+		if !may {
+			continue
+		}
 		f, _, err := l.fleetWithReadings(ctx, &Content{Panel: c.Panel}, source) // the caller adds the notes
 		if err != nil {
 			return nil, err

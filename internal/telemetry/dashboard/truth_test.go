@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -402,5 +403,48 @@ func TestPresenceShowsTheOutagesOfAQuietDevice(t *testing.T) {
 		if sure := v.check(); sure < 0.7 {
 			t.Errorf("seed %d: only %.0f%% of the figures carry no doubt", seed, 100*sure)
 		}
+	}
+}
+
+func TestALostZeroDoesNotProlongALoad(t *testing.T) {
+	t.Parallel()
+	w, name := newWorld(t), tsdb.Name{Source: "fridge:cold-2", Channel: "power"}
+	var all []tsdb.Reading
+	for boil := range 4 * simulatedDays {
+		at := simulationStart.Add(time.Duration(boil/4*24+7+boil%4*4) * time.Hour).UnixMilli()
+		all = append(all, tsdb.Reading{Name: name, Time: at, Value: float64(1500 + boil)})
+		if boil != 9 {
+			all = append(all, tsdb.Reading{Name: name, Time: at + 240_000})
+		}
+	}
+	require.Value(w.History.Store.Append(t.Context(), w.org, all, nil))
+	for from, got := range w.averages(name, Day)["query"] {
+		if isLost := from == 2*daySeconds; got.doubtful != isLost || !isLost && math.Abs(got.value-16.8) > 0.2 {
+			t.Errorf("the day from second %d is %v", from, got)
+		}
+	}
+}
+
+func TestFurtherSensorsAreInEveryPanel(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	var all []tsdb.Reading
+	for hour := range simulatedDays * 24 {
+		at := simulationStart.Add(time.Duration(hour) * time.Hour).UnixMilli()
+		for i, channel := range []string{"kwh", "kwh[event=shed]"} {
+			all = append(all, tsdb.Reading{Name: tsdb.Name{Source: "fridge:cold-2", Channel: channel}, Time: at, Value: float64(100 + hour*(i+1))})
+		}
+	}
+	require.Value(w.History.Store.Append(t.Context(), w.org, all, nil))
+	sources := []PanelSource{{Type: "fridge", Channel: "kwh"}}
+	if got := w.during(judged, Panel{Kind: KindConsumption, Step: Day, Sources: sources}).Consumption.Sum.Amounts[0]; got != 72 {
+		t.Errorf("both meters have counted %v", got)
+	}
+	if got := w.during(judged, Panel{Kind: KindTable, Sources: sources}).Columns; len(got) != 2 {
+		t.Errorf("the columns are %v", got)
+	}
+	sources[0].Combine = Sum
+	if got := w.during(judged, Panel{Kind: KindSeries, Sources: sources}).Notes; !strings.Contains(fmt.Sprint(got), "kwh[event=shed]") {
+		t.Errorf("the notes are %q", got)
 	}
 }

@@ -33,13 +33,14 @@ type Description struct {
 	Doubt     string
 	Suggested reading.Kind
 
-	stated rhythm.Statement
+	stated      rhythm.Statement
+	addsAmounts bool // as in reading.Meaning
 }
 
 // Stated returns the Description that has only what is stated about a channel. The meaning may be nil.
 func Stated(m *reading.Meaning, unitName string) Description {
 	stated := cmp.Or(m, &reading.Meaning{})
-	return Description{Kind: stated.Kind, Unit: unitName, Reports: stated.Reports, stated: stated.Statement(unitName)}
+	return Description{Kind: stated.Kind, Unit: unitName, Reports: stated.Reports, stated: stated.Statement(unitName), addsAmounts: stated.AddsAmounts}
 }
 
 // Statement returns what is stated about how long a value holds.

@@ -270,11 +270,15 @@ func (m *Meter) start(all Meters, name tsdb.Name, silence int64) {
 
 // countSamples adds what m.counter has counted.
 func (m *Meter) countSamples(all Meters, name tsdb.Name) {
-	_, conversion := all.Describe(name.Source)
+	d, conversion := all.Describe(name.Source)
 	factor, onChange := conversion.Apply(1), m.silence == rhythm.Forever
 	m.counter.onChange = onChange
 	m.counter.each(func(from, to int64, amount float64) {
 		isSilence, stoodStill := to-from > m.silence, onChange
+		if d.addsAmounts && isSilence && to > m.From() && from < m.To() { // unlike a meter, such a total has not counted meanwhile
+			m.markDoubtful(from, to)
+			m.Incomplete = true
+		}
 		if !onChange && to-from > rhythm.MinSilence && !m.counter.steady {
 			isSilence, stoodStill = m.counter.judgeGap(to)
 		}

@@ -3,6 +3,7 @@ package figure
 import (
 	"context"
 	"math"
+	"slices"
 
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
 	"github.com/keepmq/keepmq/internal/telemetry/rhythm"
@@ -28,7 +29,7 @@ func (m *Meter) readAmounts(ctx context.Context, all Meters, stated rhythm.State
 
 func (m *Meter) addAmounts(all Meters, name tsdb.Name, points []tsdb.Point) {
 	d, conversion := all.Describe(name.Source)
-	_, within, _ := tsdb.SplitOutside(points, m.From())
+	before, within, _ := tsdb.SplitOutside(points, m.From())
 	if d.Kind == reading.KindAmount && movesOf(points).onlyRise() {
 		m.contradict(NoAmount)
 		return
@@ -44,6 +45,9 @@ func (m *Meter) addAmounts(all Meters, name tsdb.Name, points []tsdb.Point) {
 		case p.Count > 0:
 			m.add(step, conversion.Apply(p.Sum))
 			latest = step
+			if p.Count == 1 && d.Kind == reading.KindAmount && 2*intervalAt(points, len(before)+i) > 3*(m.Edges[step+1]-m.Edges[step]) {
+				m.Spread[step] = m.Amounts[step] // its interval is longer than the step
+			}
 		case p.Weight != nil && p.Weight.Quiet:
 			m.add(step, 0)
 		case latest >= 0 && p.Weight != nil && 2*p.Weight.Covered > p.Weight.End-p.Time:
@@ -66,4 +70,25 @@ func (m *Meter) addAmounts(all Meters, name tsdb.Name, points []tsdb.Point) {
 		m.markDoubtful(first, change.At)
 		m.Changes = append(m.Changes, change)
 	}
+}
+
+// intervalAt returns the time between the amounts around one of some traced points, if the two nearest intervals agree, and otherwise 0.
+func intervalAt(points []tsdb.Point, index int) int64 {
+	var times []int64
+	add := func(p *tsdb.Point) {
+		if first, _ := timesOf(p); p.Count > 0 {
+			times = append(times, first)
+		}
+	}
+	for i := index; i >= 0 && len(times) < 3; i-- {
+		add(&points[i])
+	}
+	slices.Reverse(times)
+	for i := index + 1; i < len(points) && len(times) < 3; i++ {
+		add(&points[i])
+	}
+	if len(times) < 3 || !rhythm.AreSimilar(times[1]-times[0], times[2]-times[1]) {
+		return 0
+	}
+	return times[2] - times[1]
 }

@@ -121,7 +121,7 @@ func meaningsOf(displays map[string]Display) reading.Meanings {
 	return all
 }
 
-// withDerived adds to a type's displays what follows from its formulas: which results are amounts, and which are differences of temperatures.
+// withDerived adds to a type's displays what follows from its formulas: which results are amounts or their totals, and which are differences of temperatures.
 // The result is not to be stored.
 func withDerived(displays map[string]Display) map[string]Display {
 	matters := func(d Display) bool {
@@ -147,6 +147,12 @@ func withDerived(displays map[string]Display) map[string]Display {
 			m.Kind = reading.KindAmount
 			d.Meaning = &m
 			meanings[channel] = d.forRecording()
+		}
+		isAmount := func(input string) bool { return displayOf(displays, input).Kind() == reading.KindAmount }
+		if slices.ContainsFunc(p.Added(), isAmount) {
+			m := *cmp.Or(d.Meaning, &reading.Meaning{})
+			m.AddsAmounts = true
+			d.Meaning = &m
 		}
 		displays[channel] = d
 	}

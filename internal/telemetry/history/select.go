@@ -260,3 +260,12 @@ func (c Channel) WarnOfFurtherSensors(ctx context.Context) error {
 	}
 	return err
 }
+
+// MayHaveFurtherSensors reports whether any source of the organisation has further sensors for a channel. It is for planning a query.
+func (r *Reader) MayHaveFurtherSensors(ctx context.Context, channel string) (bool, error) {
+	names, err := r.s.Store.ChannelNames(ctx, r.org)
+	return slices.ContainsFunc(names, func(name tsdb.ChannelName) bool {
+		plain, labels := reading.CutOriginLabels(name.Channel)
+		return plain == channel && labels != ""
+	}), err
+}

@@ -82,6 +82,8 @@ type Meaning struct {
 	Formula *Formula `json:"formula,omitempty"`
 	// Unit is set for recording only. It is the one that the channel is recorded in, as its type states it.
 	Unit string `json:"-" cbor:"unit,omitempty"`
+	// AddsAmounts is derived from a formula: the channel is a running total of amounts.
+	AddsAmounts bool `json:"-" cbor:"-"`
 	// Earlier is set for recording only.
 	Earlier EarlierUnit `json:"-" cbor:"earlier,omitzero"`
 }

@@ -20,6 +20,7 @@ func hashOf[T comparable](v T) uint64 { return maphash.Comparable(originSeed, v)
 func isIDField(name string) bool { return namesSensor(name) || mayNameSensor(name) }
 
 func namesSensor(field string) bool {
+	field = strings.TrimPrefix(strings.TrimPrefix(field, "data."), "payload.")
 	switch field {
 	case "sensor", "sensor_id", "sensorId", "device_id", "deviceId", "mac", "MAC", "devEUI", "DevEUI", "dev_eui", "serial_number":
 		return true
@@ -28,7 +29,7 @@ func namesSensor(field string) bool {
 }
 
 func mayNameSensor(field string) bool {
-	return field == "id" || field == "ID" || field == "name" || field == "room" || field == "serial"
+	return strings.EqualFold(field, "id") || field == "name" || field == "room" || field == "serial"
 }
 
 // idsIn returns the values that may name an event's sensor. A list of events has no single one.

@@ -215,6 +215,8 @@ func (n neighbours) assume(s Statement) Hold {
 	switch {
 	case h.Habit == OnChange && e.states:
 		h.Silence = Forever
+	case h.Habit != OnTimer && !s.NeverRests && !e.isLow(last) && n.longestLoad(e) > 0: // the report of 0 may have been lost
+		h.Silence = max(MissedReports*n.longestLoad(e), UnknownSilence)
 	case h.Habit == OnChange: // a sensor that has failed must not keep its value for ever
 		h.Silence = max(MissedReports*longest, day)
 	case h.Habit == OnTimer && (e.pauses > fewRepeats || e.median >= minute): // a device may send twice when it starts
@@ -230,6 +232,26 @@ func (n neighbours) assume(s Statement) Hold {
 		return h
 	}
 	return n.excuse(s, e, h)
+}
+
+// longestLoad returns the longest pause after a value that is not low, if the device often switches between such values and 0.
+// Otherwise it returns 0. The pauses at rest say nothing about how long a load lasts.
+func (n neighbours) longestLoad(e evidence) (longest int64) {
+	const fewest = 4
+	switches := 0
+	n.pairs(func(earlier, later Reading, isGap bool) {
+		if isGap || earlier.IsText || e.isLow(earlier) {
+			return
+		}
+		longest = max(longest, later.Pause)
+		if later.Value == 0 {
+			switches++
+		}
+	})
+	if switches < fewest || e.negative {
+		return 0
+	}
+	return longest
 }
 
 // mayRest reports whether a device may be one that is quiet at 0.

@@ -2,6 +2,7 @@ package history
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 )
@@ -79,4 +80,29 @@ func TestDirectionsAverageAcrossNorth(t *testing.T) {
 	}
 	period := " --since " + start.Format(time.RFC3339) + " --until " + start.Add(4*time.Minute).Format(time.RFC3339)
 	d.shows(` 10 +30 +350 `, "history query plug:a wind_dir --figure average"+period)
+}
+
+func TestAmountsSayWhatTheyLack(t *testing.T) {
+	t.Parallel()
+	d := newUnitFixture(t)
+	d.Typed("type channel plug used --kind amount", "")
+	d.Typed("type channel plug total --formula ($previous(total)??0)+used", "")
+	day := time.Now().UTC().Truncate(24 * time.Hour).Add(-100 * 24 * time.Hour)
+	consumption := func(device, channel string, from, to time.Time) string {
+		return fmt.Sprintf("history query plug:%s %s --figure consumption --since %s --until %s", device, channel, from.Format(time.RFC3339), to.Format(time.RFC3339))
+	}
+	var hourly []string
+	for hour := range int64(73) {
+		if hour < 30 || hour >= 42 {
+			hourly = append(hourly, fmt.Sprintf(`{"ts": %d, "used": %d}`, day.Unix()+hour*3600, 1+hour%2))
+		}
+	}
+	publishAcked(d.Installation, "plug/a", "["+strings.Join(hourly, ",")+"]")
+	d.shows(`18 +doubtful`, consumption("a", "total", day.AddDate(0, 0, 1), day.AddDate(0, 0, 2)))
+	d.shows(` 36\n`, consumption("a", "total", day.AddDate(0, 0, 2), day.AddDate(0, 0, 3)))
+
+	for month := range 3 {
+		d.send("b", fmt.Sprintf(`"ts": %d, "used": %d`, day.AddDate(0, 0, 30*month).Unix(), 600-month))
+	}
+	d.shows(`599 +estimated`, consumption("b", "used", day.AddDate(0, 0, 30), day.AddDate(0, 0, 32)))
 }

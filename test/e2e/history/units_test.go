@@ -223,3 +223,15 @@ func TestARuleForOneDeviceKeepsThatDevicesUnit(t *testing.T) {
 	d.send("us", `"inside": "86 °F"`)
 	d.shows("active .*Warm.*above 26.6.* °C", "alarm list")
 }
+
+func TestADifferenceThatDevicesSendIsConvertedWithoutAnOffset(t *testing.T) {
+	t.Parallel()
+	d := newUnitFixture(t)
+	d.Typed("type channel plug spread --unit °C", "")
+	d.Typed("alarm rule create Wide --type plug --channel spread --above 10", "")
+	d.send("a", `"spread": 5`)
+	d.Typed("type channel plug spread --unit °F --scale 1.8", "were converted")
+	d.send("a", `"spread": 5`)
+	d.has("a", "spread", "9", "9")
+	d.Typed("alarm rule list", "above 18 °F")
+}

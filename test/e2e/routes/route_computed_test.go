@@ -102,6 +102,8 @@ func TestRoutesGetTheReadingsOfTheHistory(t *testing.T) {
 	d.Typed("type channel meter half --formula power/2 --unit kW", "")
 	d.createReadingsRoute("whole", "--from site/#")
 	d.createReadingsRoute("yard", "--from site/yard/#")
+	d.Typed("type channel meter celsius --missing 999", "")
+	d.sendTo("site/hall/b", `{"celsius": 999}`)
 	d.sendTo("site/hall/a", `{"power": "900 W"}`)
 	d.sendTo("site/yard/a", `{"power": "2 kW"}`)
 	d.sendTo("site/hall/a", `{"power": "1.2 kW"}`)
@@ -111,6 +113,7 @@ func TestRoutesGetTheReadingsOfTheHistory(t *testing.T) {
 	d.awaitNumbers("yard", "power[topic=yard]=2", "power[topic=yard]=0.5", "half[topic=yard]=1", "half[topic=yard]=0.25")
 	d.awaitNumbers("whole", "power=900", "half=0.45", "power[topic=yard]=2", "power=1200", "half=0.6", "power[topic=yard]=0.5",
 		"half[topic=yard]=1", "half[topic=yard]=0.25", "celsius=21", "celsius[mac=bb]=-18")
+	d.Typed("route show whole --json", `"filtered": *1\b`)
 	d.Typed("type channel meter half --unit W", "rows that .*whole.* stay in kW; to go ahead")
 	d.Typed("type channel meter half --unit W --past convert", "is in W from now on")
 }
