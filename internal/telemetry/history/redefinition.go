@@ -142,6 +142,11 @@ func (x *Redefinition) changeOf(channel string) (UnitChange, bool) {
 		c.Conversion, c.converting = conversionBetween(c.Unit, c.NextUnit), true
 		return c, !c.isOfScale()
 	}
+	// A scale of 1.8 without an offset turns a difference from °C into °F. The offset may as well be forgotten, so that needs the owner's word.
+	scaling, rescaled := rescaling(displayOf(x.before, channel), displayOf(x.after, channel))
+	if rescaled && x.past == PastConvert && fits(scaling, tsdb.Conversion{Factor: c.Conversion.Factor}) {
+		c.Conversion.Offset = 0
+	}
 	if x.keepsFormula(channel) {
 		p, err := formula.CompileOne(meaningsOf(x.before), channel)
 		c.converting = err == nil && unit.Converts(p.Units()[channel], c.Unit)

@@ -260,9 +260,6 @@ func changeOfType(typ, channel string, before, after Display) (UnitChange, bool)
 	switch {
 	case relabelled && unit.Converts(c.Unit, c.NextUnit):
 		c.Conversion = conversionBetween(c.Unit, c.NextUnit)
-		if difference := (tsdb.Conversion{Factor: c.Conversion.Factor}); rescaled && fits(scaling, difference) {
-			c.Conversion = difference // a scale of 1.8 without an offset turns a difference of temperatures from °C into °F
-		}
 		c.converting = rescaled && fits(scaling, c.Conversion)
 	case rescaled && scaling.Factor > 0:
 		c.Conversion = scaling

@@ -144,3 +144,19 @@ func TestProgressOfAWorkerWithAWrongClock(t *testing.T) {
 		}
 	}
 }
+
+func TestWorkersKeepAChannelsUnitAcrossLeaders(t *testing.T) {
+	t.Parallel()
+	h, leaders := newRecordingOnLeaders(t)
+	h.publish("site/1", 1, `"900 W"`)
+	h.acks.Wait()
+	require.Eventually(t, time.Minute, "control has the unit", func() bool {
+		return require.Value(h.NamedUnits(t.Context(), recordedOrg, "value", "meter:1"))["meter:1"] == "W"
+	})
+	leaders.Cut()
+	h.publish("site/1", 1, `"1.2 kW"`)
+	h.finish()
+	if got := h.values("meter:1"); !slices.Equal(got, []string{"900", "1200"}) {
+		t.Errorf("the readings are %v", got)
+	}
+}
