@@ -76,7 +76,8 @@ func (m *Meter) addAmounts(all Meters, name tsdb.Name, points []tsdb.Point) {
 func intervalAt(points []tsdb.Point, index int) int64 {
 	var times []int64
 	add := func(p *tsdb.Point) {
-		if first, _ := timesOf(p); p.Count > 0 {
+		if p.Count > 0 {
+			first, _ := timesOf(p)
 			times = append(times, first)
 		}
 	}

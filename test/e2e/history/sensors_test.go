@@ -89,7 +89,8 @@ func TestAmountsSayWhatTheyLack(t *testing.T) {
 	d.Typed("type channel plug total --formula ($previous(total)??0)+used", "")
 	day := time.Now().UTC().Truncate(24 * time.Hour).Add(-100 * 24 * time.Hour)
 	consumption := func(device, channel string, from, to time.Time) string {
-		return fmt.Sprintf("history query plug:%s %s --figure consumption --since %s --until %s", device, channel, from.Format(time.RFC3339), to.Format(time.RFC3339))
+		return fmt.Sprintf("history query plug:%s %s --figure consumption --since %s --until %s",
+			device, channel, from.Format(time.RFC3339), to.Format(time.RFC3339))
 	}
 	var hourly []string
 	for hour := range int64(73) {
