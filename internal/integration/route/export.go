@@ -2,6 +2,7 @@ package route
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -148,9 +149,9 @@ func (e Ends) Import(ctx context.Context, control *rpc.Conn, key delivery.Key) (
 			return nil, err
 		}
 		clear(st.topics)
-		st.computed.beginBatch(func(q formula.Query) ([]reading.Value, error) { return getComputed.Call(ctx, control, q) })
+		st.computed.beginBatch(func(q formula.Query) ([]reading.Value, error) { return askHistory(ctx, control, getComputed, q) })
 		st.recorded.beginBatch(func(q reading.RecordedQuery) (reading.RecordedAnswer, error) {
-			return getRecorded.Call(ctx, control, q)
+			return askHistory(ctx, control, getRecorded, q)
 		})
 		if t == nil {
 			return st.decide, nil
@@ -164,6 +165,15 @@ func (e Ends) Import(ctx context.Context, control *rpc.Conn, key delivery.Key) (
 	e.Guard = e.Guard.WithAdded(d.Networks)
 	e.attach(job, key, d.Owner, p, nil)
 	return job, nil
+}
+
+// askHistory calls control. During a rolling upgrade, that may not know the method, and then has nothing to add to a message's readings.
+func askHistory[Q, A any](ctx context.Context, control *rpc.Conn, method rpc.Method[Q, A], query Q) (A, error) {
+	answer, err := method.Call(ctx, control, query)
+	if errors.Is(err, rpc.ErrUnknownMethod) {
+		return answer, nil
+	}
+	return answer, err
 }
 
 func (t *terms) apply(st *stage, owner auth.Principal) error {

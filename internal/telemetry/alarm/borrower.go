@@ -2,6 +2,7 @@ package alarm
 
 import (
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"strings"
@@ -92,7 +93,11 @@ func (b *borrower) addParts(ctx context.Context, readings []tsdb.Reading) (chang
 	if channels == nil {
 		return func(loanKey) bool { return false }, nil
 	}
-	if _, err := callAddParts.Call(ctx, b.conn, channels); err != nil {
+	_, err = callAddParts.Call(ctx, b.conn, channels)
+	if errors.Is(err, rpc.ErrUnknownMethod) { // during a rolling upgrade, control still watches only the plain names
+		return func(loanKey) bool { return false }, nil
+	}
+	if err != nil {
 		return nil, err
 	}
 	return b.update(ctx)

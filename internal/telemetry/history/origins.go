@@ -2,10 +2,12 @@ package history
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
 
+	"github.com/keepmq/keepmq/internal/cluster/rpc"
 	"github.com/keepmq/keepmq/internal/iam"
 	"github.com/keepmq/keepmq/internal/mqtt/auth"
 	"github.com/keepmq/keepmq/internal/telemetry/reading"
@@ -20,6 +22,8 @@ type origins struct {
 	mu       sync.Mutex // guards the fields below
 	known    reading.Origins
 	restored bool
+	// off says that control has yet to be upgraded. Its alarms would not watch labelled channels, so there are none.
+	off bool
 }
 
 // A labelledChannel is a name such as celsius[event=outdoor], with the sources that still record under it.
@@ -39,6 +43,12 @@ func (o *origins) restore(ctx context.Context, read func(_ context.Context, afte
 	var known reading.Origins
 	for after := ""; ; {
 		page, err := read(ctx, after)
+		if errors.Is(err, rpc.ErrUnknownMethod) {
+			o.mu.Lock()
+			o.restored, o.off = true, true
+			o.mu.Unlock()
+			return nil
+		}
 		if err != nil {
 			return fmt.Errorf("read the channels with labels: %w", err)
 		}
@@ -61,7 +71,9 @@ func (o *origins) restore(ctx context.Context, read func(_ context.Context, afte
 func (o *origins) separate(source string, e *reading.Event, received int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.known.Separate(source, e, received)
+	if !o.off {
+		o.known.Separate(source, e, received)
+	}
 }
 
 func (o *origins) labelled(source string) []string {

@@ -2,6 +2,7 @@ package history
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -197,7 +198,11 @@ func (w *worker) readInputs(ctx context.Context, requests []inputRequest) ([]dev
 }
 
 func (w *worker) readUnits(ctx context.Context, sources []string) (sourceUnits, error) {
-	return callUnits.Call(ctx, w.conn, sources)
+	found, err := callUnits.Call(ctx, w.conn, sources)
+	if errors.Is(err, rpc.ErrUnknownMethod) { // during a rolling upgrade
+		return sourceUnits{None: true}, nil
+	}
+	return found, err
 }
 
 func (w *worker) readLabelled(ctx context.Context, after string) ([]labelledChannel, error) {
