@@ -171,7 +171,7 @@ func (c *calculator) selectEvents(ctx context.Context, in *intake, host calculat
 		key, _ := storedName(in.lineages, first.Source)
 		b.endComputed(p, event)
 		c.events = append(c.events, calculatedEvent{event, p.WithUnits(named), key})
-		for _, sensor := range p.ForEvent(event, func() []string { return in.origins.labelled(first.Source) }) {
+		for _, sensor := range p.ForEvent(event, func() []string { return in.origins.labelled(key) }) {
 			c.hasSensors = true
 			c.events = append(c.events, calculatedEvent{event, sensor.WithUnits(named), key + "\x00" + strings.Join(sensor.Channels, "\x00")})
 		}

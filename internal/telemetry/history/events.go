@@ -88,7 +88,7 @@ func (in *intake) parse(ctx context.Context, b *batch, m *engine.Message) error 
 	}
 	start := len(b.readings)
 	for i := range events {
-		in.origins.separate(events[i].Source, &events[i].Event, m.Received)
+		in.separate(events[i].Source, &events[i].Event, m.Received)
 		in.markFailures(events[i].Source, &events[i].Event)
 		if events[i].Deleted {
 			in.addEvent(b, events[i].Source, &events[i].Event, m.Received)
@@ -140,7 +140,7 @@ func (in *intake) parseUnmapped(b *batch, m *engine.Message, standard bool) {
 	}
 	e := in.clocks.Parse(source, message)
 	e.From(origin)
-	in.origins.separate(source, &e, m.Received)
+	in.separate(source, &e, m.Received)
 	in.markFailures(source, &e)
 	in.addEvent(b, source, &e, m.Received)
 	b.values = e.Values

@@ -76,6 +76,12 @@ func (o *origins) separate(source string, e *reading.Event, received int64) {
 	}
 }
 
+// separate knows a source by its stored name, so that a later device with the same id starts with the plain names.
+func (in *intake) separate(source string, e *reading.Event, received int64) {
+	stored, _ := storedName(in.lineages, source)
+	in.origins.separate(stored, e, received)
+}
+
 func (o *origins) labelled(source string) []string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -89,6 +95,10 @@ func (r *recorder) readLabelled(ctx context.Context, after string) (page []label
 	if err != nil {
 		return nil, err
 	}
+	lineages, err := r.s.Devices.Lineages(ctx, r.org)
+	if err != nil {
+		return nil, err
+	}
 	size := 0
 	for _, name := range names {
 		if name.Channel <= after || !hasOriginLabel(name.Channel) {
@@ -98,7 +108,8 @@ func (r *recorder) readLabelled(ctx context.Context, after string) (page []label
 		err := r.s.Store.Latest(ctx, r.org, name.Channel, func(some []tsdb.Latest) error {
 			for _, x := range some {
 				if x.Last.Text != reading.Continued {
-					c.Sources = append(c.Sources, reading.SourceKey(x.Source))
+					stored, _ := storedName(lineages, x.Source)
+					c.Sources = append(c.Sources, reading.SourceKey(stored))
 				}
 			}
 			return nil
