@@ -51,9 +51,6 @@ type Origin struct {
 // From gives the event an origin, and so lets Origins.Separate rename its channels.
 func (e *Event) From(origin Origin) { e.origin, e.separable = origin, true }
 
-// IsSeparable reports whether From was called. Presets name their channels themselves.
-func (e *Event) IsSeparable() bool { return e.separable }
-
 // CutLabel splits a name such as celsius[room=hall] into celsius and room=hall. A position, as in rpm[0], is no label.
 func CutLabel(channel string) (plain, label string, ok bool) {
 	if !strings.HasSuffix(channel, "]") {
