@@ -186,6 +186,10 @@ func problemOf(r *tsdb.Reading, outcome tsdb.Outcome) (problem, bool) {
 		p.kind = "repeat"
 		p.Text = "The channel " + reading.QuoteChannel(r.Channel) + " returned to a value that it had at the same time. That value is kept once, as the last. " +
 			"Unless the device sent it twice, send times with milliseconds."
+	case tsdb.Replacing:
+		p.kind = "replaced"
+		p.Text = "An amount of the channel " + reading.QuoteChannel(r.Channel) + " replaced an earlier one for the same time. " +
+			"If both were meant to count, send times with milliseconds."
 	case tsdb.Moved, tsdb.Crowded:
 		p.kind = "stuck clock"
 		p.Text = "The channel " + reading.QuoteChannel(r.Channel) + " has 1,024 values at one time. More are recorded at their time of arrival. Check the device's clock."
